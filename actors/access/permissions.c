@@ -13,7 +13,7 @@
 static const struct verb {
 	const char *name;
 	uint32_t parts;
-	bool typed; /* true if the first part is an aggregate type */
+	bool typed; /* true if the permission's first argument is an aggregate type */
 	const char *example;
 } verbs[AC_VERBS] = {
 	[AC_MAY_COMMAND] = {"command", 3, true, "command order/* or command order/17 Cancel"},
@@ -103,7 +103,8 @@ static bool permissions_is_plain(uint8_t sign)
 	       (sign >= '0' && sign <= '9') || sign == '_' || sign == '-';
 }
 
-/* Returns NULL if the part is valid, and otherwise the error text. */
+/* Checks one part of a permission: a pattern for a type, an id or a name. Returns NULL if the part
+ * is valid, and otherwise the error text. */
 static const char *permissions_check_part(
 	const struct verb *verb, uint32_t index, const struct ac_pattern *part)
 {

@@ -21,8 +21,8 @@ enum ac_verb {
 	AC_MAY_COMMAND,    /* parts: aggregate type, entity id, command name */
 	AC_MAY_QUERY,      /* parts: aggregate type, entity id, query name */
 	AC_MAY_EVENTS,     /* parts: aggregate type, entity id */
-	AC_MAY_FEED,       /* parts: aggregate type, entity id */
-	AC_MAY_VIEW,       /* parts: projection name, query name */
+	AC_MAY_FEED,       /* the permission's patterns match: aggregate type, entity id */
+	AC_MAY_VIEW,       /* patterns for: projection name, query name */
 	AC_MAY_WORK,       /* part: the aggregate type that a worker may serve */
 	AC_MAY_PROJECTION, /* part: projection name */
 	AC_MAY_PROCESS,    /* part: process manager name */
@@ -34,7 +34,7 @@ enum ac_verb {
 	AC_MAY_BACKUP,
 	AC_MAY_TIMERS,
 	AC_MAY_EFFECTS,
-	AC_MAY_ERASE, /* parts: aggregate type, entity id */
+	AC_MAY_ERASE, /* the permission's patterns match: aggregate type, entity id */
 	AC_MAY_JOIN,  /* lets a node join; only invitations have it, and it cannot be granted */
 	AC_VERBS
 };

@@ -12,9 +12,12 @@
 
 #define KEY_MAX      128u
 #define LASTS_MAX_MS (UINT64_C(100) * 366 * 24 * 3600 * 1000)
-#define LATER_BYTES  32u /* bytes reserved in each token for later timestamps and its table entry */
+/* bytes added to each token's size for the timestamps that are set after its creation, and for its
+ * entry in the table of tokens */
+#define LATER_BYTES  32u
 
-#define CARRIED_TOKENS 8u /* most tokens in one of the events that restate the table */
+/* most tokens in one event of the carry command, which restates all tokens */
+#define CARRIED_TOKENS 8u
 
 enum {
 	ADD,
@@ -89,7 +92,8 @@ static Troupe__Access__Token *tokens_find(const struct tokens *tokens, const cha
 	return NULL;
 }
 
-/* Returns the most bytes that the token can ever take in the table. */
+/* Returns an upper bound on the bytes that the token can ever occupy in the list of tokens, whose
+ * size is limited to AC_TOKENS_BYTES. */
 static size_t token_weight(const Troupe__Access__Token *token)
 {
 	size_t bytes = strlen(token->name) + token->hash.len + 64 + token->nodes * (KEY_MAX + 3);
@@ -249,7 +253,8 @@ static bool tokens_add(
 	Troupe__Access__Limits limits = TROUPE__ACCESS__LIMITS__INIT;
 	Troupe__Access__Token token = TROUPE__ACCESS__TOKEN__INIT;
 	if (add->limits != NULL) {
-		/* Copy only the known fields: token_weight would not count unknown ones. */
+		/* Copy only known protobuf fields: unknown ones would escape the size limit
+		 * (token_weight). */
 		limits.rate = add->limits->rate;
 		limits.calls = add->limits->calls;
 		limits.readers = add->limits->readers;

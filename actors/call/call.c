@@ -55,7 +55,8 @@ void ac_call_rewind(struct ac_call *call)
 	call->next = NULL;
 }
 
-/* If `view` points into the call `from`, returns the same range in `to`; otherwise `view`. */
+/* If the slice `view` points into the call `from`, returns the slice at the same place in the call
+ * `to`. Otherwise returns `view` unchanged. */
 static struct rt_bytes call_moved(
 	struct rt_bytes view, const struct ac_call *from, const struct ac_call *to)
 {

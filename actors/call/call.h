@@ -58,8 +58,8 @@ struct ac_call {
 		void (*done)(struct ac_call *call);
 		/* Tells the server that a BUSY response was caused by the token's limits. */
 		bool limited;
-		/* True from when access control admits the call until it is submitted: `operation`
-		 * is set. */
+		/* True if `operation` is already set, which holds from when access control admits
+		 * the call until the call is submitted. */
 		bool has_operation;
 	} auth;
 

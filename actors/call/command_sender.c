@@ -6,8 +6,10 @@
 
 #define PROCESS_ID_BYTES 16u
 
-/* The 31-bit content hash is easy to collide, so a stronger fingerprint is needed when permissions
- * differ. The hash key is not secret; it forces a new collision search for each command id. */
+/* Stores the hash of the sender's permissions and a 64-bit fingerprint of the command in the call.
+ * If a command id recurs with other permissions, the fingerprint shows whether it is a retry; the
+ * 31-bit content hash is too easy to collide for that. The hash key is not secret, but depends on
+ * the command id, so each id needs a new collision search. */
 void ac_sender_mark(struct pr_call *in, uint32_t permissions)
 {
 	const uint64_t zero[2] = {0};
@@ -38,8 +40,9 @@ static bool sender_is_timer_id(struct rt_bytes id)
 	return colons == 2;
 }
 
-/* Returns true if a command without `permissions` comes from a timer, a schedule or a process
- * manager. Commands without a token, and those of earlier releases, lack `permissions` too. */
+/* Returns true if a command that has no hash of its sender's `permissions` comes from a timer, a
+ * schedule or a process manager. The missing hash does not prove that: commands sent without a
+ * token, or by earlier Troupe releases, lack it too. */
 static bool sender_is_derived(struct rt_bytes id, uint32_t content, struct rt_bytes depends_on)
 {
 	return sender_is_timer_id(id) ||
@@ -83,8 +86,8 @@ enum ac_sender_match ac_sender_compare(
 	bool record_derived =
 		record->permissions == 0 &&
 		sender_is_derived(record->command_id, record->content, record->depends_on);
-	/* The node looks up the "$journal" entries of a run's operations by derived ids, but
-	 * sends no `depends_on` with those lookups. */
+	/* The node's own lookups of a run's "$journal" entries use a process manager's command ids,
+	 * but have no `depends_on`. They must not count as another sender's. */
 	bool reads_journal = in->permissions == 0 && content == AC_CONTENT_GIVEN;
 	if (call_derived ? !record_derived : record_derived && !reads_journal) {
 		return AC_SENDER_OTHER;
@@ -95,7 +98,8 @@ enum ac_sender_match ac_sender_compare(
 	if (!rt_bytes_equal(in->by, record->by)) {
 		return AC_SENDER_OTHER;
 	}
-	/* A hash that the caller supplied cannot be compared with one that the node computed. */
+	/* A command fingerprint that the caller supplied cannot be compared with one that the node
+	 * computed. */
 	bool comparable = ((content ^ record->content) & AC_CONTENT_GIVEN) == 0;
 	return content == 0 || comparable ? AC_SENDER_REUSED : AC_SENDER_REPEAT;
 }

@@ -37,9 +37,9 @@ static bool is_flat(const ProtobufCMessageDescriptor *type)
 	return true;
 }
 
-/* Packing the message again normalizes it: known fields are in order, defaults are left out, and
- * unknown fields follow as they arrived. Nearly every client already sends exactly these bytes, and
- * then nothing is packed. */
+/* Hashes the message as protobuf-c would serialize it, so that equal messages get equal hashes:
+ * known fields are in order, defaults are left out, and unknown fields follow as they arrived.
+ * Nearly every client already sends exactly these bytes, which are then hashed directly. */
 uint32_t ac_content_of(
 	struct rt_arena *arena, const struct pr_call *call, const ProtobufCMessage *message)
 {

@@ -24,11 +24,14 @@
 #define AC_IMPORT_COMMAND           "$Import"
 #define AC_IMPORT_AND_REACT_COMMAND "$ImportAndReact"
 #define AC_IMPORT_EVENTS_MAX        2000u /* most events in one import call */
-/* Replaces AC_COPY_BY if process managers are to react to the record. */
+/* The prefix of a copied record's `by`, in place of AC_COPY_BY, if process managers are to react to
+ * the record. */
 #define AC_REACT_BY                 "import:"
-/* The prefix of a copied record's `by`. The token's name follows. */
+/* A copied record keeps its original's timestamp, and stores the time of the copy in place of a
+ * command's response. This is the size of that time: Unix ms, little endian. */
 #define AC_COPY_BY                  "copy:"
-/* The size of a copied record's response, which is a time in Unix ms, little endian. */
+/* A copied record keeps the original's timestamp, so its response field stores when the copy was
+ * written: Unix ms, little endian, in this many bytes. */
 #define AC_COPY_TIME_BYTES          8u
 
 static inline bool ac_import_is_command(struct rt_bytes name)

@@ -72,7 +72,8 @@ enum ac_operation_id ac_operation_find(const struct pr_call *in)
 		const struct ac_operation *row = &ac_operations[id];
 		if ((row->kinds & kind) != 0 && operation_matches(row->type, in->type) &&
 			operation_matches(row->name, in->name)) {
-			/* An unknown name that begins with '$' is left to the aggregate. */
+			/* A name that begins with '$' but matches only a catch-all row is no
+			 * built-in operation, so it goes to the aggregate like any other name. */
 			return is_to_application && row->name.data == NULL ? in->kind : id;
 		}
 	}

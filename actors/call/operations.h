@@ -21,11 +21,12 @@ enum ac_operation_id {
 	AC_OPERATIONS
 };
 
-/* Who serves an operation. Nodes forward only the calls from AC_BY_ENTITY on to a leader. */
+/* Who serves an operation. A node forwards a call to a leader only for AC_BY_ENTITY and the values
+ * after it. */
 enum ac_server {
 	AC_BY_NOBODY,      /* there is no such operation */
 	AC_BY_LISTENER,    /* the RPC or HTTP server that received the call */
-	AC_BY_NODE,        /* the contacted node, which may ask others */
+	AC_BY_NODE,        /* the node that received the call, which may ask other nodes */
 	AC_BY_FEED,        /* the contacted node, from the events of all shards */
 	AC_BY_SESSION,     /* the contacted node, for a worker's session */
 	AC_BY_VIEWS,       /* a node that keeps views */
@@ -36,7 +37,8 @@ enum ac_server {
 	/* The id of a call to the following services is the number of a shard. */
 	AC_BY_LOG,
 	AC_BY_LOCKS,
-	/* The following also take the id "all", for which the contacted node asks the shards. */
+	/* Calls to the following services may also have the id "all". The contacted node then fans
+	 * the call out to the shards. */
 	AC_BY_FIND,
 	AC_BY_TIMERS,
 	AC_BY_SWEEPS,
@@ -50,11 +52,15 @@ enum ac_operation_flag {
 	AC_OP_IS_REMOVAL = 4,
 	/* WAITS: may wait long, so it ends when the caller's token stops being valid */
 	AC_OP_IS_WAITING = 8,
-	AC_OP_IS_POLL = 16, /* POLLS: waits for events, and counts as one of a token's readers */
-	/* TO_ALL: users send the id "all"; a call with any other id is internal, and needs
-	 * `admin` */
+	/* POLLS: waits for events, and counts toward a token's limit on concurrent reads of
+	 * events */
+	AC_OP_IS_POLL = 16,
+	/* TO_ALL: users address this operation to the id "all". A call with any other id is
+	 * internal, and needs the permission `admin`. */
 	AC_OP_IS_TO_ALL = 32,
-	AC_OP_IS_NOT_FOUND = 64, /* NOT_FOUND: AC_BY_NOBODY refuses with that, not BAD_REQUEST */
+	/* NOT_FOUND: if the operation's server is AC_BY_NOBODY, the call fails with NOT_FOUND
+	 * instead of BAD_REQUEST */
+	AC_OP_IS_NOT_FOUND = 64,
 };
 
 struct ac_operation {
@@ -69,7 +75,8 @@ extern const struct ac_operation ac_operations[AC_OPERATIONS];
 bool ac_type_is_internal(struct rt_bytes type);
 /* Returns the row of a call. A call to an application's entity needs no search. */
 enum ac_operation_id ac_operation_find(const struct pr_call *in);
-/* Sets the response to a call whose server is AC_BY_NOBODY. */
+/* Sets the error response for a call that names no operation that the node serves (ac_call_server
+ * is AC_BY_NOBODY). */
 void ac_operation_refuse(struct ac_call *call);
 
 /* Sets call->operation, unless admission has just done so. */

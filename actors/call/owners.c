@@ -1,4 +1,5 @@
-/* owners.c - reads and changes the list of owners in a record. */
+/* owners.c - reads and changes a record's field `owners`: hashed ids that tell an erasure whose
+ * personal data the entity's history holds. */
 #include "actors/call/owners.h"
 
 #include "proto/token.h"
@@ -23,7 +24,8 @@ static uint32_t owners_key_of(const char *field)
 	return (uint32_t)rt_hash(field, strlen(field));
 }
 
-/* Returns the byte offset of the field's item or, if there is none, the end of the last item. */
+/* Returns the byte offset in `owners` of the item whose hashed field name is `key`. If there is
+ * none, returns the end of the last item. */
 static size_t owners_find(struct rt_bytes owners, uint64_t key)
 {
 	size_t at = 0;

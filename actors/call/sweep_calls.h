@@ -14,10 +14,12 @@
 #define AC_RETENTION_BY    "$retention"
 /* The `by` of the read with which a sweep tests that a patched history still replays. */
 #define AC_TRIAL_BY        "$trial"
-/* The table of retention rules. A row's key is its type. */
+/* The id of the table of retention rules. A row's key is the aggregate type that the rule applies
+ * to. */
 #define AC_RULES_ID        "keep"
-/* The table in which shard leaders record when they last removed data. A row's key is one of the
- * two letters below and a type. Its value is the time as eight bytes, little-endian. */
+/* The table in which shard leaders record when they last removed data. A row's key is a letter, 'd'
+ * if data was deleted or 'c' if events were changed, followed by the aggregate type. Its value is
+ * the time as eight bytes, little-endian. */
 #define AC_REMOVALS_ID     "removals"
 #define AC_REMOVAL_DELETED 'd'
 #define AC_REMOVAL_CHANGED 'c'
@@ -26,8 +28,8 @@
 /* The table of deleted entities whose personal fields in other entities are still to be erased. A
  * row's value is a Subjects message. */
 #define AC_OWNERS_ID       "owners"
-/* The most deleted entities that one sweep over all shards may add to that table, so that they
- * fit. */
+/* The most deleted entities that one sweep over all shards may add to the table AC_OWNERS_ID, so
+ * that they fit into that table. */
 #define AC_OWNERS_MAX      60000u
 /* The command that makes an entity of the meta group restate its state in new events (a "carry"),
  * so that older events can expire; and the retention time of those events. */

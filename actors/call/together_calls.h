@@ -27,12 +27,14 @@ static inline bool ac_part_is_call(const struct pr_call *in)
 struct ac_decision;
 struct ac_entity;
 
-/* Says how a part is deduplicated. */
+/* Says how a part of a transaction is looked up to detect that it is a retry. */
 enum ac_part_lookup {
-	AC_PART_BY_COMMAND_ID, /* the first part, which represents the caller's whole call */
-	AC_PART_NEVER,         /* no lookup: not the first part, and known to be no retry */
+	/* the first part: a retry of the whole transaction is recognised by its command id */
+	AC_PART_BY_COMMAND_ID,
+	AC_PART_NEVER, /* No lookup: a later part that is known not to be a retry. */
 	AC_PART_BY_TRANSACTION,
-	/* Looked up by transaction id too, but fails with GONE if no response is stored. */
+	/* Like AC_PART_BY_TRANSACTION, but the part fails with GONE instead of running if no
+	 * response is stored. */
 	AC_PART_ONLY_LOOKUP
 };
 
@@ -44,8 +46,10 @@ struct ac_part {
 		const struct ac_decision *decision);
 	enum ac_part_lookup lookup;
 	bool is_last;
-	bool is_handed_back; /* the shard was dropped before anything was written for the call */
-	/* The part's transaction. For a retry, it is replaced by the stored transaction. */
+	/* True if this node stopped serving the shard before anything was written for the call. */
+	bool is_handed_back;
+	/* The transaction that this part belongs to. If the command turns out to be a retry, this
+	 * is replaced by the transaction that is stored with the original. */
 	struct ps_together together;
 };
 

@@ -171,8 +171,9 @@ void ac_catalog_append(const struct ac_registry *registry, struct rt_bytes packe
 		pr_validate_unpack(&troupe__work__type__descriptor, NULL, packed);
 	const uint32_t example =
 		declared != NULL && declared->catalog != NULL ? declared->catalog->example : 0;
-	/* A recovery may have lost the entry by which a worker took an example's type name. It then
-	 * writes an entry without a name, which takes the names of all examples. */
+	/* A recovery may have lost the entry by which a worker took over a built-in example's type
+	 * name. So the recovery writes an entry without a name, which gives all examples' names to
+	 * workers. */
 	const bool takes_all = example == AC_EXAMPLE_TAKEN && declared->name[0] == '\0';
 	const bool is_only_name =
 		takes_all || example == AC_EXAMPLE_FREE || example == AC_EXAMPLE_RESERVED;
@@ -206,8 +207,9 @@ void ac_catalog_append(const struct ac_registry *registry, struct rt_bytes packe
 			entry.by = RT_MUST(strdup(by));
 		}
 	}
-	/* Change the example's state only after the worker's type is published, so that other
-	 * threads always find a type of this name. */
+	/* A worker's type may replace a built-in example of the same name. Change the example's
+	 * state only after that type is published, so that other threads always find one of the
+	 * two. */
 	if (is_only_name || (entry.shown && example == AC_EXAMPLE_TAKEN)) {
 		ac_example_enter(registry, takes_all ? NULL : declared->name,
 			(enum ac_example_state)example);

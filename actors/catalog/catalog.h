@@ -34,8 +34,8 @@
  * already has a different entry at `seq`. */
 bool ac_catalog_take(const struct ac_registry *registry, uint64_t seq, struct rt_bytes entry);
 
-/* Loads the first `count` entries at once, when a node starts. Declarations that these entries drop
- * take almost no memory. */
+/* Loads the catalog's first `count` entries at once, when a node starts. A release that one entry
+ * declares and a later one drops then takes almost no memory. */
 void ac_catalog_load(
 	const struct ac_registry *registry, const struct rt_bytes *entries, size_t count);
 
@@ -61,17 +61,18 @@ bool ac_catalog_fetch(const struct ac_registry *registry, struct troupe_client *
 /* Returns the number of entries in the local copy. Takes no lock. */
 uint64_t ac_catalog_count(const struct ac_registry *registry);
 
-/* A caller's requirement that the local copy has the first `entries` entries. A zeroed struct
- * requires nothing. */
+/* A caller's requirement that this node's copy of the catalog has at least `entries` entries. A
+ * zeroed struct requires nothing. */
 struct ac_catalog_need {
 	uint64_t entries, ticket;
 };
-/* Requires the local copy to have `entries` entries, and returns that need for ac_catalog_meets. If
- * the copy is shorter, ac_catalog_is_behind returns true until a read that begins later has fetched
- * all entries from the coordinator. */
+/* Notes that this node's copy of the catalog must have `entries` entries, and returns that
+ * requirement, which ac_catalog_meets tests. If the copy is shorter, ac_catalog_is_behind returns
+ * true until a read that begins after this call has fetched all entries from the coordinator. */
 struct ac_catalog_need ac_catalog_need(const struct ac_registry *registry, uint64_t entries);
 bool ac_catalog_is_behind(const struct ac_registry *registry);
-/* Returns one requirement on the local copy that covers all calls of ac_catalog_need so far. */
+/* Returns one requirement on this node's copy of the catalog that covers all calls of
+ * ac_catalog_need so far. */
 struct ac_catalog_need ac_catalog_needs_so_far(const struct ac_registry *registry);
 /* Returns true if the local copy has the needed entries, or if the coordinator has turned out to
  * lack them too, as it may after a recovery. Takes no lock. */
@@ -102,14 +103,19 @@ void ac_catalog_status(const struct ac_registry *registry, struct pr_buffer *out
 /* ---- lookups ---- */
 enum ac_catalog_state {
 	AC_CATALOG_SHOWN,
-	AC_CATALOG_ENTERED, /* in the catalog, but clients see another declaration of its name */
-	AC_CATALOG_CHANGED, /* not in the catalog, which has other declarations of its name */
-	/* Uses JSON while the declaration that clients see uses protobuf, or the reverse. */
+	/* The declaration is in the catalog, but clients see another declaration of the same type
+	 * name. */
+	AC_CATALOG_ENTERED,
+	/* The declaration is not in the catalog, which has only other declarations of the same type
+	 * name. */
+	AC_CATALOG_CHANGED,
+	/* The declaration uses JSON while the type's shown release, which clients see, uses
+	 * protobuf; or the reverse. */
 	AC_CATALOG_RECODED,
-	AC_CATALOG_FIRST /* the catalog shows no declaration of this name yet */
+	AC_CATALOG_FIRST /* clients see no declaration of this type name yet */
 };
-/* Returns how a declaration relates to the catalog. Sets *out_count to the number of entries that
- * the result is based on. */
+/* Returns how a declaration relates to this node's copy of the catalog. Sets *out_count to the
+ * number of entries that the copy had at that moment. */
 enum ac_catalog_state ac_catalog_state_of(
 	const struct ac_registry *registry, const struct ac_type *type, uint64_t *out_count);
 /* Iterates over `type` and then, newest first, over the other declarations with the same name and

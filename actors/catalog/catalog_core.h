@@ -16,12 +16,16 @@
 
 struct ac_catalog_entry {
 	struct rt_bytes packed; /* the entry as it is stored; malloc'd */
-	/* NULL if an aggregate in the node has the same name, or the entry is malformed. */
+	/* The declared type. NULL if a C aggregate in the node has the same name, or if the entry
+	 * is malformed. */
 	const struct ac_type *type;
-	char *by;            /* malloc'd name of the token whose quota the entry uses, or NULL */
-	uint64_t bytes;      /* size that counts toward the limits */
-	uint32_t name_index; /* index among the published names; UINT32_MAX if there is none */
-	/* clients see this declaration, until a later entry of its name has this flag */
+	char *by;       /* malloc'd name of the token whose quota the entry uses, or NULL */
+	uint64_t bytes; /* size that counts toward the limits */
+	/* Index of the type's name in the registry (ac_registry_published_index), or UINT32_MAX if
+	 * it has none. */
+	uint32_t name_index;
+	/* Clients see this release of the type, until a later entry for the same type name has this
+	 * flag. */
 	bool shown;
 	bool dropped;
 	bool stub; /* true if `type` has only the names and versions of the events */
@@ -34,8 +38,9 @@ struct ac_catalog {
 	struct ac_catalog_entry *entries;
 	size_t count, cap;
 	_Atomic uint64_t published; /* `count`, for readers without the lock */
-	/* Serial numbers of the calls of ac_catalog_need: the last that was issued, and the last
-	 * that a read of the catalog has satisfied. */
+	/* Each call of ac_catalog_need that finds this node's copy of the catalog too short gets a
+	 * serial number. `issued` is the last such number, and `served` the last that a read of the
+	 * catalog has satisfied. */
 	_Atomic uint64_t issued, served;
 	/* Number of entries that ac_catalog_save has passed on, counting the empty end marker. */
 	size_t saved;
@@ -46,13 +51,13 @@ struct ac_catalog {
 
 /* ---- catalog.c ---- */
 struct ac_catalog *ac_catalog_lock(const struct ac_registry *registry);
-/* Appends a copy of the entry. The caller holds the lock. `stub` is 0, or the sequence number of
- * the entry that finally drops this declaration; then only its events' names and versions are
- * built. */
+/* Appends a copy of the entry. The caller holds the lock. If a later entry drops this declaration
+ * for good, `stub` is that entry's sequence number, and the type is built with only its events'
+ * names and versions. Otherwise `stub` is 0. */
 void ac_catalog_append(const struct ac_registry *registry, struct rt_bytes packed, uint64_t stub);
-/* Returns the name of the token that first entered the release, or NULL. The caller holds the lock.
- * The coordinator re-enters a release without a token, and such an entry counts toward the first
- * token. */
+/* Returns the name of the token that first added the release to the catalog, or NULL. The caller
+ * holds the lock. When the coordinator adds a release again, it does so without a token, and that
+ * entry is attributed to the first token. */
 const char *ac_catalog_first_token(const struct ac_catalog *catalog, const struct ac_type *type);
 
 /* ---- catalog_load.c ---- */

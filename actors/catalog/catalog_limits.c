@@ -2,7 +2,8 @@
  * catalog_limits.c - the catalog's size limits, and the quotas of types and tokens.
  *
  * Only releases that are not dropped count. The limits are checked before an entry is written,
- * never when one is copied, so a node with less memory than the writer still has the whole catalog.
+ * never when a node copies an entry into its local catalog. So a node with less memory than the
+ * writing node still has the whole catalog.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -222,7 +223,8 @@ static bool limits_may_add(
 	return may;
 }
 
-/* Allows twice the type's share, so that a rollback works even when the share is used up. */
+/* Entering an existing release again, as a rollback does, may use twice the type's share of the
+ * catalog's budget. A rollback therefore works even when that share is used up. */
 bool ac_catalog_may_repeat(const struct ac_registry *registry, const struct ac_type *type)
 {
 	return limits_may_add(registry, type, 2 * registry->budget_bytes / TYPE_PARTS);

@@ -14,9 +14,10 @@
 #include "proto/validate.h"
 #include "runtime/base/assert.h"
 
-#define CATALOG_FIELD 12u        /* field number of Type.catalog */
-#define DROPPED_FIELD 2u         /* field number of CatalogEntry.dropped */
-#define STUB_CODE     "dropped-" /* prefix of a stub's `code`; a number follows */
+#define CATALOG_FIELD 12u /* field number of Type.catalog */
+#define DROPPED_FIELD 2u  /* field number of CatalogEntry.dropped */
+/* Prefix of the field `code` in a stub, the placeholder for a dropped release. A number follows. */
+#define STUB_CODE     "dropped-"
 
 /* A packed Type message, split into the bytes before and after its CatalogEntry field. */
 struct parts {
@@ -50,8 +51,9 @@ static bool load_is_same(const struct parts *one, const struct parts *other)
 	       rt_bytes_equal(one->after, other->after);
 }
 
-/* For each entry whose declaration ends up dropped, sets stubs[i] to the sequence number of the
- * final drop. */
+/* For each catalog entry i whose declaration is dropped and never declared again, sets stubs[i] to
+ * the sequence number of the entry that finally drops it. Such an entry may be loaded as a stub,
+ * without its full declaration. */
 static void load_find_stubs(const struct parts *parts, size_t count, uint64_t *stubs)
 {
 	for (size_t drop = count; drop-- > 0;) {
@@ -75,7 +77,8 @@ void ac_catalog_load(
 	}
 	load_find_stubs(parts, count, stubs);
 	struct ac_catalog *catalog = ac_catalog_lock(registry);
-	/* Use stubs only in an empty copy: existing entries already have full declarations. */
+	/* Use stubs (placeholders for dropped releases) only if this node's copy of the catalog is
+	 * empty: existing entries already have full declarations. */
 	bool empty = catalog->count == 0;
 	for (size_t i = catalog->count; i < count; i++) {
 		ac_catalog_append(registry, entries[i], empty ? stubs[i] : 0);

@@ -11,18 +11,20 @@
 struct declared_type {
 	struct ac_type type; /* must be first */
 	struct troupe_aggregate aggregate;
-	/* packed after validation has sorted the messages, so their order is irrelevant */
+	/* The encoded declaration. Validation sorts its commands, queries and events first, so the
+	 * order in which a worker lists them does not affect these bytes. */
 	struct rt_bytes packed;
 	_Atomic(const struct ac_release *) release;
 	struct rt_arena arena;
 	struct declared_type *next;
 	bool permanent; /* true if any thread may use the type at any time, without a reference */
 	uint32_t holds;
-	struct rt_bytes by; /* the token that first passed it to ac_registry_hold; malloc'd */
+	/* name of the token that first passed this type to ac_registry_hold; malloc'd */
+	struct rt_bytes by;
 };
 
 struct ac_declared {
-	pthread_mutex_t mutex; /* held by every writer */
+	pthread_mutex_t mutex; /* held by any thread that changes this struct */
 	struct declared_type *all;
 	_Atomic uint32_t count; /* incremented only after the entry in `published` is set */
 	_Atomic(const struct ac_type *) published[AC_PUBLISHED_MAX];
@@ -159,8 +161,8 @@ uint64_t ac_declared_bytes(const struct ac_type *type)
 	return arena->used_bytes + arena->block_bytes;
 }
 
-/* Returns true if the token `by` is within its share of the memory for reference-counted types
- * (ac_registry_hold). The caller holds the lock. */
+/* Returns true if the types that the token named `by` has declared use less than that token's share
+ * of the memory for reference-counted types (ac_registry_hold). The caller holds the lock. */
 static bool declared_may_hold(const struct ac_registry *registry, struct rt_bytes by)
 {
 	uint64_t all = 0, own = 0;
@@ -175,7 +177,8 @@ static bool declared_may_hold(const struct ac_registry *registry, struct rt_byte
 }
 
 /* Interns a type: returns an equal one if it exists, and otherwise stores and returns `one`.
- * Returns NULL if `one` is not permanent and its token has used up its share of memory. */
+ * Returns NULL if `one` is reference-counted rather than permanent, and the access token that it is
+ * charged to (one->by) has used up its share of memory. */
 static const struct declared_type *declared_intern(
 	const struct ac_registry *registry, struct declared_type *one)
 {

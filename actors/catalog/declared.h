@@ -38,7 +38,8 @@ RT_NODISCARD rt_err ac_registry_hold(const struct ac_registry *registry,
 void ac_registry_retain(const struct ac_registry *registry, const struct ac_type *type);
 /* Drops one reference to a type from ac_registry_hold; does nothing if `type` is NULL. */
 void ac_registry_release(const struct ac_registry *registry, const struct ac_type *type);
-/* Returns the memory, in bytes, of all declared types, including held and dropped ones. */
+/* Returns the memory, in bytes, of all declared types, including those that are not in the catalog
+ * yet (ac_registry_hold) and those that an operator has dropped. */
 uint64_t ac_registry_declared_bytes(const struct ac_registry *registry);
 /* Publishes the type: from now on ac_registry_known returns it for its name. */
 void ac_registry_publish(const struct ac_registry *registry, const struct ac_type *type);

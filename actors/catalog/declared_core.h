@@ -34,11 +34,13 @@ struct ac_type {
 	/* The personal fields (personal.h): the declaration's list, or else an owned one. */
 	Troupe__Work__Personal **personal;
 	size_t personal_count;
-	const struct troupe_personal *personal_from; /* the module's table that named the fields */
-	/* Likewise, the commands that may only be sent in a transaction (never_alone.h). */
+	/* the C module's table from which `personal` was built */
+	const struct troupe_personal *personal_from;
+	/* The names of the commands that may only be sent in a transaction (never_alone.h). */
 	char **never_alone;
 	size_t never_alone_count, never_alone_cap;
-	/* The state of an example's type (example_names.c), and when the catalog last set it. */
+	/* For a built-in example's type: whether a worker has reserved or taken its name
+	 * (example_names.c), and when a catalog entry last set that state. */
 	_Atomic enum ac_example_state example;
 	_Atomic uint64_t entered_ms;
 	_Atomic bool has_events;
@@ -51,15 +53,17 @@ struct ac_registry {
 	struct ps_pid_table stored;
 	struct ac_declared *declared;
 	struct ac_catalog *catalog;
-	/* The memory budget of the catalog's releases. The reference-counted types of
-	 * ac_registry_hold have a second budget of the same size. */
+	/* The memory budget for the releases in the catalog. The reference-counted declarations
+	 * that ac_registry_hold creates have a separate budget of the same size. */
 	uint64_t budget_bytes;
 	struct ac_type types[AC_TYPES_MAX];
 	uint32_t count;
-	uint32_t examples_end; /* no type from this index on is an example's */
-	/* For workers that take the type names of examples (example_names.h): the ticket of the
-	 * catalog need that the newest "$Fence" record raised, the last catalog entry that took a
-	 * name, and whether any name is reserved. */
+	/* all types of the built-in examples are in types[0..examples_end) */
+	uint32_t examples_end;
+	/* State for workers that take over an example's type name (example_names.h). fence_ticket
+	 * is the ac_catalog_need.ticket of the newest "$Fence" record: no example is served until
+	 * the local catalog meets that need. taken_at is the last catalog entry that took a name.
+	 * has_reserved says whether any name is reserved. */
 	_Atomic uint64_t fence_ticket, taken_at;
 	_Atomic bool has_reserved;
 	const struct troupe_projection *projections[AC_PROJECTIONS_MAX];
@@ -82,8 +86,9 @@ void ac_catalog_free(struct ac_catalog *catalog);
 struct ac_releases *ac_releases_new(void);
 void ac_releases_free(struct ac_releases *releases);
 void ac_releases_forget(struct ac_releases *releases);
-/* Records a catalog entry in the list of releases. If the type is to be published, publish it
- * first. `entry` is NULL if a node entered the declaration without a compatibility check. */
+/* Records a catalog entry in the list of releases. If the caller also publishes the type
+ * (ac_registry_publish), it must do that first. `entry` is NULL if a node added the declaration to
+ * the catalog without a compatibility check. */
 void ac_releases_enter(const struct ac_registry *registry, const struct ac_type *type,
 	const Troupe__Work__CatalogEntry *entry, uint64_t seq);
 

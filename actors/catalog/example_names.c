@@ -1,4 +1,5 @@
-/* example_names.c - keeps the state of each example's type name, as the catalog sets it. */
+/* example_names.c - tracks, from the catalog's entries, whether the type name of each built-in
+ * example is free, reserved for a worker, or taken by a worker. */
 #include "actors/catalog/example_names.h"
 
 #include <stdatomic.h>
@@ -50,8 +51,9 @@ enum ac_example_state ac_example_state_of_type(
 	if (type == NULL || type->example == AC_EXAMPLE_NONE) {
 		return AC_EXAMPLE_NONE;
 	}
-	/* Read the state last. The thread that applies a reservation sets the state before the
-	 * catalog counts as caught up, so a reserved name is never seen as FREE. */
+	/* Read type->example after is_behind. The thread that reserves an example's name sets that
+	 * field before the catalog counts as caught up, so a reserved name is never seen as
+	 * FREE. */
 	const bool is_behind = example_is_behind_fence(registry);
 	const enum ac_example_state state = type->example;
 	return state == AC_EXAMPLE_FREE && is_behind ? AC_EXAMPLE_UNSURE : state;

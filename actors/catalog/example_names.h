@@ -25,26 +25,32 @@
 
 #include "actors/catalog/catalog.h"
 
-/* The command that writes a fence: a record after which the example can store no event in the
- * shard. It is addressed to any entity of the type there, its `by` is AC_CATALOG_TYPE, and its
- * payload is the catalog length that covers the name's reservation, as a big-endian u64. */
+/* The command that writes a fence: a record after which the built-in example can store no event in
+ * the shard, so that a worker can take the example's type name. The command is addressed to any
+ * entity of that type in the shard, and its `by` is AC_CATALOG_TYPE. Its payload, a big-endian u64,
+ * is a number of catalog entries that includes the entry which reserves the name. */
 #define AC_EXAMPLE_FENCE "$Fence"
-/* An example marks its commands and its streams' feed reads with this `after`, and its queries with
- * this `content`. Otherwise these fields mean nothing in such calls, so older nodes ignore them. */
+/* Values that mark a call as coming from a built-in example, so that it is rejected once a worker
+ * has taken over the type's name. Commands and the feed reads of event streams set `after` to
+ * AC_EXAMPLE_ONLY, and queries set `content` to AC_EXAMPLE_QUERY. These fields have no other
+ * meaning in such calls, so older nodes ignore them. */
 #define AC_EXAMPLE_ONLY  UINT64_MAX
 #define AC_EXAMPLE_QUERY UINT32_MAX
 
 /* The values are stored in CatalogEntry.example (work.proto). */
 enum ac_example_state {
 	AC_EXAMPLE_NONE = 0, /* the name is not an example's */
-	AC_EXAMPLE_FREE = 1, /* the example serves the type */
-	/* FREE, but the local catalog may lack a reservation; never stored */
+	/* the built-in example serves the type, and no worker has reserved its name */
+	AC_EXAMPLE_FREE = 1,
+	/* Like FREE, but a worker may have reserved the name in a catalog entry that this node has
+	 * not read yet. This value is never stored. */
 	AC_EXAMPLE_UNSURE = 2,
 	AC_EXAMPLE_RESERVED = 3,
 	AC_EXAMPLE_TAKEN = 4 /* final */
 };
 
-/* Adds an application like ac_registry_add_application, as an example. */
+/* Like ac_registry_add_application, but marks the application as a built-in example, whose type
+ * names a worker may take over. */
 RT_NODISCARD rt_err ac_registry_add_example(struct ac_registry *registry,
 	const struct troupe_application *application, struct rt_errinfo *info);
 
@@ -52,28 +58,35 @@ enum ac_example_state ac_example_state(const struct ac_registry *registry, struc
 bool ac_example_is_taken(const struct ac_registry *registry, const char *type);
 enum ac_example_state ac_example_state_of_type(
 	const struct ac_registry *registry, const struct ac_type *type);
-/* Returns the highest state among the types of the named application, which may be NULL. */
+/* Returns how far a worker has got in taking over the named application's type names: the highest
+ * ac_example_state among its types. `name` may be NULL. */
 enum ac_example_state ac_example_state_of_application(
 	const struct ac_registry *registry, const char *name);
-/* Returns true if a worker may be taking some example's type name (UNSURE or RESERVED). Events of
- * that type may then be the worker's. */
+/* Returns true if a worker may be in the middle of taking over the type name of a built-in example
+ * (state UNSURE or RESERVED). Events of that type may then come from the worker, and not from the
+ * example. */
 bool ac_example_is_changing(const struct ac_registry *registry);
-/* Notes a stored "$Fence" record. The FREE examples count as UNSURE until the local catalog meets
- * `need`, because one of their names may have been reserved. */
+/* Notes a stored "$Fence" record, which a shard's leader writes when a worker takes over an
+ * example's type name. Until the local catalog has the entries in `need`, it may lack the
+ * reservation of that name, so examples in the state AC_EXAMPLE_FREE count as AC_EXAMPLE_UNSURE. */
 void ac_example_note_fence(const struct ac_registry *registry, struct ac_catalog_need need);
 /* Returns the number of the last catalog entry that gave an example's name to a worker, or 0. */
 uint64_t ac_example_taken_at(const struct ac_registry *registry);
 
-/* Notes that the type may have events. Does nothing unless the type is an example's. */
+/* Notes that events of this type may be stored. Does nothing unless the type belongs to a built-in
+ * example application. */
 void ac_example_note_events(const struct ac_registry *registry, struct rt_bytes type);
 bool ac_example_has_events(const struct ac_registry *registry, struct rt_bytes type);
-/* Returns RT_E_EXISTS, with the remedy in `info`, if an example keeps this name from workers. */
+/* Returns RT_E_EXISTS, with advice in `info`, if a worker cannot declare `type` because a built-in
+ * example has that name and cannot give it up. */
 RT_NODISCARD rt_err ac_example_check(
 	const struct ac_registry *registry, const char *type, struct rt_errinfo *info);
-/* Returns a reserved name that should be freed, because its type has events or its takeover has
- * stalled. Returns NULL if there is none. */
+/* Returns an example's type name that is reserved for a worker but should be freed again, because
+ * the example has stored events or the worker's takeover has stalled. Returns NULL if there is
+ * none. */
 const char *ac_example_to_free(const struct ac_registry *registry, uint64_t now_ms);
-/* Applies the catalog's next entry, under its lock. A `type` of NULL stands for all types. */
+/* Applies a new catalog entry that reserves, takes or frees a built-in example's type name for
+ * workers. The caller holds the catalog's lock. A `type` of NULL stands for all examples. */
 void ac_example_enter(
 	const struct ac_registry *registry, const char *type, enum ac_example_state state);
 

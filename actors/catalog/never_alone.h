@@ -10,7 +10,8 @@
 #include "actors/catalog/declared.h"
 
 bool ac_type_is_never_alone(const struct ac_type *type, struct rt_bytes command);
-/* Points out->never_alone at the type's list of such commands. `out` borrows the list. */
+/* Points out->never_alone at the type's list of commands that may only be sent as part of a
+ * transaction. `out` borrows the list. */
 void ac_type_declare_never_alone(const struct ac_type *type, Troupe__Work__Type *out);
 
 /* Validates the table that a module exports, and adds it to the module's aggregates. */

@@ -283,7 +283,8 @@ static void process_warn_of_collision(
 	}
 }
 
-/* The checkpoints of process managers are stored by an ordinary aggregate (progress.h). */
+/* Checks the application's process managers. If it has any, registers the ordinary aggregate that
+ * stores their checkpoints (progress.h). */
 static rt_err add_processes(struct ac_registry *registry,
 	const struct troupe_application *application, struct rt_errinfo *info)
 {

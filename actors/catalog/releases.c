@@ -11,7 +11,9 @@
 struct lineage {
 	_Atomic(struct release *) newest;
 	_Atomic(struct release *) last_unchecked;
-	/* Shared by all releases, because releases with the same `evolve` share their snapshots. */
+	/* How often the type's snapshots were invalidated because a state differed from a replay.
+	 * All releases share the count, because those with the same `evolve` share their
+	 * snapshots. */
 	_Atomic uint32_t retirements;
 };
 
@@ -21,10 +23,12 @@ struct release {
 	struct release *next; /* links the releases of all types, so that they can be freed */
 	struct release *twin; /* the first release with the same messages; may be this release */
 	uint64_t messages_hash, evolve_hash;
-	/* Sequence number of its last catalog entry that had no compatibility check. */
+	/* Sequence number of the last catalog entry that recorded this release without a
+	 * compatibility check. */
 	_Atomic uint64_t unchecked_entry;
-	/* True if this release may misread another release's payloads of the message. Releases with
-	 * the same messages share the flags of their `twin`. */
+	/* For each command, query and event: true if this release may misread the payloads that
+	 * another release writes for it. Releases that declare the same messages all use the flags
+	 * of their `twin`. */
 	_Atomic bool may_misread[AC_MESSAGE_KINDS][AC_RELEASE_MESSAGES];
 };
 
@@ -94,7 +98,8 @@ static bool release_is_comparable(const struct release *one, const struct releas
 	       one->base.type->declaration->protobuf == other->base.type->declaration->protobuf;
 }
 
-/* Returns true if `reader` is required to read the payloads of `writer` without loss. */
+/* Returns true if the release `reader` must be able to read, without loss, the payloads that the
+ * release `writer` has written. */
 static bool release_counts(const struct release *writer, const struct release *reader)
 {
 	if (writer->base.dropped || !release_is_comparable(writer, reader)) {
@@ -107,7 +112,8 @@ static bool release_counts(const struct release *writer, const struct release *r
 					    : writer->unchecked_entry > reader->unchecked_entry;
 }
 
-/* Sets out->writer to a release that has the message, which the reader lacks. */
+/* For a message type that the release `reader` does not declare, sets out->writer to a release that
+ * does. */
 static void release_find_writer(
 	const struct release *reader, const struct ac_message *message, struct ac_fit *out)
 {
@@ -191,7 +197,8 @@ static void event_reader_compare(struct ac_event_reader *reader, const struct ac
 	}
 }
 
-/* Compares the reader with the releases that were added since the last call. */
+/* Finds the events that the reader's declaration may misread, by comparing it with the releases
+ * that were added since the last call. */
 static void event_reader_update(struct ac_event_reader *reader, const struct ac_registry *registry)
 {
 	const struct ac_release *newest =
@@ -210,7 +217,8 @@ static void event_reader_update(struct ac_event_reader *reader, const struct ac_
 
 bool ac_event_reader_may_misread(struct ac_event_reader *reader, const struct ac_registry *registry)
 {
-	/* Start over, because releases may have been dropped. */
+	/* Discard the results of earlier comparisons, because an operator may have dropped releases
+	 * since. */
 	*reader = (struct ac_event_reader){.type = reader->type};
 	event_reader_update(reader, registry);
 	return reader->may_misread_any;
@@ -277,7 +285,8 @@ uint32_t ac_release_snapshot_version(const struct ac_type *type)
 	return release_snapshot_version(type, release_hash_evolve(type->declaration));
 }
 
-/* Returns true if the reader applies each of the writer's events with the same `evolve` code. */
+/* Returns true if the release `reader` applies each event of the release `writer` with the same
+ * `evolve` code, so that it can use the writer's snapshots. */
 static bool release_extends(const struct ac_type *reader, const struct ac_type *writer)
 {
 	const Troupe__Work__Type *reads = reader->declaration, *writes = writer->declaration;
@@ -399,7 +408,8 @@ static struct release *release_add(struct ac_releases *releases, struct lineage 
 	}
 	release->next = releases->all;
 	releases->all = release;
-	/* Link the type to its release first: a thread that sees `newest` follows that link. */
+	/* Set type->release before `newest`: a thread that sees the new `newest` reads that
+	 * field. */
 	atomic_store(type->release, &release->base);
 	lineage->newest = release;
 	return release;

@@ -25,7 +25,8 @@ struct ac_release {
 	/* Previous release of the same type name; NULL for the first. */
 	const struct ac_release *older;
 	uint32_t number; /* counts the releases of one type name, from 1 */
-	/* Unix time of its compatibility check; 0 if it was entered unchecked. */
+	/* Unix time of the release's compatibility check; 0 if it was added to the catalog without
+	 * one. */
 	uint64_t checked_ms;
 	_Atomic bool dropped;
 };
@@ -43,11 +44,11 @@ const struct ac_release *ac_release_newest(
  * none. A new release must be able to read everything that this release reads. */
 const struct ac_release *ac_release_current(
 	const struct ac_registry *registry, struct rt_bytes name);
-/* Returns true if this is a worker's type whose releases have all been dropped, or an example's
- * type that a worker has taken. Lists of types leave such a type out. */
+/* Returns true if this is a worker's type whose releases have all been dropped, or a built-in
+ * example's type whose name a worker has taken over. Lists of types leave such a type out. */
 bool ac_release_all_dropped(const struct ac_registry *registry, const struct ac_type *type);
 
-/* The result of checking whether a release reads a message. */
+/* The result of checking whether a release (the reader) can correctly decode a message. */
 struct ac_fit {
 	struct rt_bytes payload; /* the payload to pass to the reader, converted if necessary */
 	/* A release that reads the message unchanged; NULL if none is known. */
@@ -74,8 +75,8 @@ struct ac_event_reader {
  * lacks. */
 bool ac_event_reader_may_misread(
 	struct ac_event_reader *reader, const struct ac_registry *registry);
-/* Returns false if the reader lacks the event or would misread it. out->writer is then a release
- * that reads the event. */
+/* Returns false if the reader's declaration lacks the event or would misread it. out->writer is
+ * then set to a release that can read the event. */
 bool ac_event_reader_reads(struct ac_event_reader *reader, const struct ac_registry *registry,
 	const struct ac_message *event, struct ac_fit *out);
 

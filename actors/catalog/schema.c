@@ -72,7 +72,8 @@ static void schema_copy_kept(struct rt_bytes text, const json_t *kept, struct pr
 	pr_buffer_add(out, (const char *)text.data + text.size - 1, 1);
 }
 
-/* The check of one message. `payload` receives the bytes to pass to the reader. */
+/* The check of whether a release (the reader) can read one message. `payload` receives the bytes to
+ * pass to that release. */
 struct check {
 	const struct ac_message *message;
 	/* without a writer, the payload must match the reader exactly */
@@ -173,8 +174,9 @@ bool ac_schema_reads(const struct ac_type *reader, const struct ac_type *writer,
 	return good;
 }
 
-/* Returns true if the reader changed the event's newest shape but not its upcaster, and so would
- * misread the upcaster's output. An old event's stored payload cannot reveal this. */
+/* Returns true if, compared with the release `before`, the release `reader` changed the fields of
+ * the event's newest version but not its upcaster, and so would misread the upcaster's output.
+ * Checking an old event's stored payload cannot reveal this. */
 static bool schema_outgrows_upcaster(const struct ac_type *reader, const struct ac_type *before,
 	const struct ac_message *message)
 {
@@ -200,7 +202,8 @@ bool ac_schema_breaks(const struct ac_type *reader, const struct ac_type *before
 		return false;
 	}
 	if (!schema_check(&check, why)) {
-		/* A field that neither release declares is no new loss: `before` ignored it too. */
+		/* A "?" in the path stands for a field that neither release declares. Ignoring it
+		 * is no regression, because the release `before` ignored it too. */
 		return why->cause != AC_MISREAD_UNKNOWN || strchr(why->path, '?') == NULL;
 	}
 	*why = (struct ac_misread){.cause = AC_MISREAD_UPCASTER};

@@ -52,7 +52,8 @@ bool ac_field_is_alike(
 /* ---- schema_json.c ---- */
 /* The state of one traversal of a payload. */
 struct ac_walk {
-	/* If `writer` is NULL, the payload must match the reader exactly. */
+	/* The declarations of the release that reads the payload, and of the release that wrote it.
+	 * If `writer` is NULL, the payload must match the reader's declaration exactly. */
 	const Troupe__Work__Type *reader, *writer;
 	struct ac_misread *why;
 	uint32_t steps;

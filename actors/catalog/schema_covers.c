@@ -129,8 +129,9 @@ struct covering {
 	} * pairs;
 	size_t count, cap;
 	uint32_t steps, depth;
-	/* True for an event, where a changed default is a mismatch. A call may arrive as JSON, so
-	 * for calls the names of fields matter even with protobuf. */
+	/* True when comparing an event, where a changed default value is a mismatch. False for a
+	 * command or query, which may arrive as JSON, so that its field names matter even with
+	 * protobuf. */
 	bool event;
 };
 
@@ -338,7 +339,8 @@ bool ac_schema_covers(const struct ac_type *reader, const struct ac_type *writer
 	int known =
 		ac_schema_index(reader, kind, rt_bytes_str(ac_schema_name(writer, kind, index)));
 	struct covering covering = {.event = kind == AC_MESSAGE_EVENT};
-	uint32_t version = 0, older = 0; /* `older` counts the earlier versions that have a shape */
+	/* `older` counts the event's earlier versions whose schema (shape) the writer declares */
+	uint32_t version = 0, older = 0;
 	bool good = known >= 0;
 	if (good && kind == AC_MESSAGE_EVENT) {
 		const Troupe__Work__EventType *read = reads->events[known],

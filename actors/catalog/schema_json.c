@@ -170,7 +170,7 @@ static bool walk_union(
 	struct ac_form choice = walk_choice(walk, reader, value);
 	for (size_t i = 0;
 		choice.field == NULL && writer.field != NULL && i < reader.field->n_choices; i++) {
-		/* Use a copy, because a choice that fails may already have removed fields. */
+		/* Try each union member on a copy, because a failed attempt may remove fields. */
 		struct ac_form each = ac_form_of(reader.type, reader.field->choices[i]);
 		json_t *copy = json_deep_copy(value);
 		choice = walk_value(walk, each, writer, copy) ? each : choice;
@@ -279,8 +279,8 @@ static bool walk_absent_fields(struct ac_walk *walk, const Troupe__Work__Shape *
 			continue;
 		}
 		written = ac_shape_field(writer, read->name);
-		/* An effect's outcome is `partial`: the node later adds the fields that the writer
-		 * requires. */
+		/* `partial` is set for an effect's outcome command. It may lack fields that the
+		 * writing release declares, because the node adds the required ones later. */
 		if (!read->optional && !(walk->partial && (writer == NULL || written != NULL))) {
 			return ac_walk_fail(walk, AC_MISREAD_MISSING, read->name);
 		}

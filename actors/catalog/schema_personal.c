@@ -156,7 +156,8 @@ static rt_err personal_check_names(const Troupe__Work__Personal *mark, struct rt
 				 "name without dots, and the stand-in must be shorter than 4 KiB");
 }
 
-/* Checks a personal metadata key. `by` is not looked up: it may name a key, which is undeclared. */
+/* Checks a marker that declares a metadata key as personal. mark->by is not checked for existence:
+ * it may name another metadata key, and those are not declared. */
 static rt_err personal_check_key(Troupe__Work__Personal *mark, struct rt_errinfo *info)
 {
 	const size_t size = strspn(

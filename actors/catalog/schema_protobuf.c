@@ -1,6 +1,6 @@
-/* schema_protobuf.c - checks a protobuf payload against the reader's declaration and, in parallel,
- * the writer's. Fields with default values are not on the wire, so every field number that the
- * reader lacks is a loss. */
+/* schema_protobuf.c - checks a protobuf payload against the schemas of both the release that reads
+ * it and the release that wrote it. Protobuf omits fields with default values, so any field in the
+ * payload that the reader's schema lacks holds data that would be lost. */
 #include "actors/catalog/schema_core.h"
 #include "proto/field.h"
 #include "proto/validate.h"

@@ -13,7 +13,8 @@ struct preparation {
 	struct ac_constant **constants; /* indexed like type->enums */
 };
 
-/* Allocates exactly `count` zeroed items. It omits the usual terminator to save memory. */
+/* Allocates exactly `count` zeroed items. ac_declared_table adds one item as a terminator, which is
+ * not needed here, so one fewer is requested. */
 static void *shapes_table(const struct preparation *all, size_t count, size_t size)
 {
 	return count == 0 ? NULL : ac_declared_table(all->arena, count - 1, size);
@@ -111,8 +112,9 @@ static struct ac_shape shapes_prepare(const struct preparation *all, struct ac_f
 }
 
 /* ---- finding the tag (discriminator field) of a union ---- */
-/* Returns true if the member can discriminate the union: each object in the union requires a
- * constant under that name, and no other object has the same first constant as `tag`. */
+/* Returns true if the field `tag` can tell the union's alternatives apart. Every alternative that
+ * is an object must require a field of that name with constant values, and no other alternative's
+ * first constant may equal that of `tag`. */
 static bool shapes_is_tag(const struct ac_shape *choices, const struct ac_member *tag)
 {
 	for (uint32_t i = 0; i < choices->count; i++) {
@@ -127,7 +129,9 @@ static bool shapes_is_tag(const struct ac_shape *choices, const struct ac_member
 	return true;
 }
 
-/* Finds the tags of unions. Call it once all members are prepared: a union may use any shape. */
+/* Finds each union's discriminator (`tag`): a required member whose constant value tells the
+ * alternatives apart. Call it once the members of all messages are prepared, because a union may
+ * refer to any message. */
 static void shapes_find_tags(struct ac_shape *shape)
 {
 	if (shape->kind != AC_FORM_LIST && shape->kind != AC_FORM_MAP &&

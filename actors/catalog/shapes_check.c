@@ -1,5 +1,6 @@
-/* shapes_check.c - checks well-formed JSON text against a prepared shape, in one pass. Only a union
- * reads its value again: up to the tag, and then for each choice that the tag allows. */
+/* shapes_check.c - checks well-formed JSON text against a shape (a declared type, prepared by
+ * shapes.c), in one pass. Only the value of a union is read repeatedly: once to find its tag, and
+ * then once for each alternative that the tag allows. */
 #include <math.h>
 
 #include "actors/catalog/declared_core.h"
@@ -212,7 +213,7 @@ static bool shape_is_integer(const struct ac_shape *shape, struct rt_bytes value
 		return at > negative && !overflows && number <= most;
 	}
 	char word[WORD_BYTES];
-	if (!cursor_is_number(value)) { /* Accept an escaped digit, which is rare but valid JSON. */
+	if (!cursor_is_number(value)) { /* In a quoted integer, accept a digit written as \u003X. */
 		return text.data[at] == '\\' && at + 4 < text.size &&
 		       memcmp(text.data + at + 1, "u00", 3) == 0 && (text.data[at + 4] | 1) == '3';
 	}
@@ -400,7 +401,8 @@ static struct rt_bytes shape_find_tag(struct cursor *cursor, struct rt_bytes nam
 	return found;
 }
 
-/* Returns false if the choice cannot match a value that begins with `next` and has this tag. */
+/* Returns false if alternative `index` of the union `shape` cannot match a JSON value whose first
+ * byte is `next` and whose discriminator field has the value `tag`. */
 static bool shape_may_match(struct cursor *cursor, const struct ac_shape *shape, uint32_t index,
 	uint8_t next, struct rt_bytes tag)
 {
@@ -425,7 +427,9 @@ static bool shape_check_union(struct cursor *cursor, const struct ac_shape *shap
 	const struct rt_bytes tag =
 		has_tag ? shape_find_tag(cursor, shape->tag->name) : (struct rt_bytes){0};
 	if (has_tag && tag.size == 0 && (cursor->leniency & AC_LENIENT_MISSING) != 0) {
-		(void)cursor_value(cursor); /* The worker may discriminate by another field. */
+		/* Accept the value without its tag: the worker may choose the variant by another
+		 * field. */
+		(void)cursor_value(cursor);
 		return true;
 	}
 	uint32_t tried = 0;
@@ -444,7 +448,8 @@ static bool shape_check_union(struct cursor *cursor, const struct ac_shape *shap
 			       shape, tag) ||
 		       shape_within(cursor, AC_FORM_SHAPE, shape->tag->name, 0);
 	}
-	/* If only one choice was possible, report its mismatch instead of "no choice matches". */
+	/* If the value was tried against only one alternative of the union, report why it does not
+	 * match that alternative, instead of "no choice matches". */
 	const struct rt_bytes value = cursor_value(cursor);
 	return !(tried == 1 && cursor->why->depth > 0) &&
 	       shape_fail(cursor, AC_MISMATCH_TYPE, shape, value);

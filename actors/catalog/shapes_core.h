@@ -12,7 +12,8 @@ struct ac_shape {
 	uint8_t scalar; /* the ProtobufCType of a scalar */
 	bool nullable;
 	bool is_tuple;
-	uint32_t count; /* number of parts, members or constants */
+	/* number of nested shapes, object members or constants, depending on `kind` */
+	uint32_t count;
 	union {
 		/* The item of a list, the items of a tuple, the value and the key of a map, or the
 		 * choices of a union. */
@@ -62,7 +63,8 @@ struct ac_mismatch {
 	uint32_t length;       /* with AC_MISMATCH_LENGTH: the number of items found */
 	uint32_t depth;        /* number of steps in `path`, which lists the innermost first */
 	struct ac_path_step {
-		uint8_t in; /* AC_FORM_SHAPE, AC_FORM_LIST or AC_FORM_MAP */
+		/* the kind of container: AC_FORM_SHAPE (an object), AC_FORM_LIST or AC_FORM_MAP */
+		uint8_t in;
 		uint32_t index;
 		struct rt_bytes name;
 	} path[PR_DEPTH_MAX + 1];

@@ -1,4 +1,5 @@
-/* state_checks.c - queues sampled entities, compares their states, and retires wrong snapshots. */
+/* state_checks.c - queues sampled entities, compares each one's state in the worker with a replay
+ * of its events, and invalidates a release's snapshots if they are wrong. */
 #include "actors/checks/state_checks.h"
 
 #include <inttypes.h>
@@ -17,18 +18,20 @@
 #define DELAY_MS     3000u
 /* The pause before the next queued check, as a multiple of the last check's duration. */
 #define PAUSE_FACTOR 3u
-/* The least interval between a release's samples, once its workers have used up their budget for
- * checking every snapshot that they load. */
+/* At first, every snapshot that a release's workers load is checked. Once the workers have used up
+ * their budget for that, the release's samples are at least this far apart. */
 #define EVERY_MS     10000u
-#define REST_FACTOR  20u /* that interval grows by this multiple of the last check's duration */
+/* The interval EVERY_MS is extended by this multiple of the last check's duration. */
+#define REST_FACTOR  20u
 #define REST_MAX_MS  600000u
 #define CALL_MS      60000u
-#define RETIRE_MS    10000u /* first backoff before a thread retires a release again; it doubles */
+/* first backoff before a thread invalidates a release's snapshots again; it doubles */
+#define RETIRE_MS    10000u
 #define TEXT_BYTES   400u
 
 enum check_stage {
-	CHECK_HELD,   /* the state in the worker's memory */
-	CHECK_STORED, /* the state that the snapshot and later events give */
+	CHECK_HELD,   /* reads the state that the worker has in memory */
+	CHECK_STORED, /* the state that results from the stored snapshot plus the later events */
 	CHECK_REPLAY,
 	CHECK_SECOND_REPLAY
 };
@@ -45,7 +48,9 @@ struct sample_queue {
 	const struct ac_type *type;
 	STAILQ_HEAD(, sample) samples;
 	uint32_t count;
-	uint32_t retired_to; /* how often the release's snapshots should have been invalidated */
+	/* After a failed check: the value that the release's count of snapshot invalidations
+	 * (ac_release_retirements) must reach. */
+	uint32_t retired_to;
 	uint64_t sample_at_ms, retire_at_ms, retire_every_ms;
 };
 
@@ -61,7 +66,9 @@ struct ac_state_checks {
 
 	struct ac_request *request;
 	enum check_stage stage;
-	uint32_t retirements; /* the release's retirement count when the check began */
+	/* How often the type's snapshots had been invalidated when the check began
+	 * (ac_release_retirements). */
+	uint32_t retirements;
 	/* True if the first round of reads differed. An erasure or a deletion between two reads can
 	 * cause that, so the reads are repeated. */
 	bool has_differed;
@@ -128,8 +135,9 @@ static void checks_rotate(struct ac_state_checks *checks)
 	TAILQ_INSERT_TAIL(&checks->queues, queue, place);
 }
 
-/* Ends the check, and schedules the next. If it reported a difference, drops the release's other
- * samples, which would only repeat the alert. */
+/* Ends the check of one sampled state, and schedules the next check. If this check has reported a
+ * difference from the replay, drops the release's other samples, which would only repeat the
+ * alert. */
 static void checks_end(struct ac_state_checks *checks, bool has_reported)
 {
 	struct sample_queue *queue = TAILQ_FIRST(&checks->queues);
@@ -156,8 +164,9 @@ static bool checks_are_meaningful(const struct ac_state_checks *checks)
 		       checks->host->proxies.sessions, type, checks_current(checks)->worker);
 }
 
-/* Requests a pending retirement, which a backoff or a meta group without a leader may have delayed.
- * The backoff grows only if workers of one release keep writing snapshots that disagree. */
+/* Asks for the type's snapshots to be retired (no longer used), if that is still pending. A backoff
+ * or a meta group without a leader may have delayed the request. The backoff grows only if workers
+ * of one release keep writing snapshots that disagree with replays. */
 static void checks_retire(struct ac_state_checks *checks, struct sample_queue *queue)
 {
 	const uint64_t now_ms = checks_now_ms(checks);
@@ -193,7 +202,8 @@ static void checks_begin(struct rt_thread *thread, struct rt_timer *timer)
 
 /* ---- reporting a difference ---- */
 
-/* Returns the first top-level key whose values differ. Deeper keys may be user data. */
+/* Returns the first top-level key whose value differs between the two JSON objects, or "". Nested
+ * keys are never returned, because they may be user data. */
 static const char *checks_find_field(json_t *one, json_t *other)
 {
 	json_t *const sides[] = {one, other};
@@ -270,7 +280,8 @@ static void checks_answered(void *owner, const struct ac_call *call)
 	struct ac_state_checks *checks = owner;
 	struct rt_errinfo info = {0};
 	json_t *answer = NULL;
-	/* If the replay fails, keep the snapshots: without them the entity could not serve. */
+	/* If replaying the history fails, report that but keep the snapshots: the entity can be
+	 * loaded only from them. */
 	if (call->out.code == TROUPE__CODE__CODE_QUARANTINED && checks->stage != CHECK_HELD &&
 		checks_are_meaningful(checks)) {
 		checks_report(checks, "the state",
@@ -320,7 +331,8 @@ static void checks_sample(void *arg, struct ac_proxy *proxy, const struct ac_cal
 	struct ac_state_checks *checks = arg;
 	const struct ac_assignment *assignment = &proxy->assignment;
 	const uint64_t now_ms = checks_now_ms(checks);
-	/* Ignore reads that used no snapshot, and the node's own reads, which these checks sent. */
+	/* Ignore a read whose state was not loaded from a snapshot. Also ignore the reads that the
+	 * node itself makes, because these state checks send them. */
 	if (read != NULL && (!proxy->had_snapshot || read->in.trace.maker == PR_TRACE_NODE)) {
 		return;
 	}

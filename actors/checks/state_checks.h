@@ -20,7 +20,8 @@
 #include "actors/entity/shard.h"
 
 struct ac_state_checks;
-/* A callback that invalidates the type's snapshots, by raising its retirement count to `count`. */
+/* A callback that invalidates the type's snapshots. `count` is the new total of times that they
+ * have been invalidated. */
 typedef void ac_retire_snapshots(void *arg, const struct ac_type *type, uint32_t count);
 
 /* Starts to sample the states of the host's entities that run in workers. `submit` is as in

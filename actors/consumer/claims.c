@@ -70,9 +70,9 @@ static bool claims_have_same_code(
 		       rt_bytes_of(b->ignored, b->n_ignored * sizeof(*b->ignored)));
 }
 
-/* Returns true if two releases cannot be the same consumer: they have different code in different
- * source locations, or no type in common. Releases of a projection must follow the same events, or
- * its tables would match no replay. */
+/* Returns true if two releases cannot be versions of the same consumer: both their code and their
+ * source locations differ, or they follow no aggregate type in common. Releases of a projection
+ * must also follow the same events, or its tables would differ from a rebuild by either release. */
 static bool claims_clash(
 	const Troupe__Consumer__Release *a, const Troupe__Consumer__Release *b, bool projection)
 {
@@ -167,7 +167,8 @@ static void claims_inherit(struct ac_consumer *consumer)
 	}
 	if (last != NULL) {
 		consumer->entry->paused = last->entry->paused;
-		consumer->created = last->created; /* The consumer keeps its age. */
+		/* Keep the creation order of the previous generation's entry. */
+		consumer->created = last->created;
 	}
 	consumer->dirty = true;
 }
@@ -262,7 +263,8 @@ uint32_t ac_claims_record(struct ac_consumer *consumer, const Troupe__Consumers_
 			claims_are_equal(known, &release) && claims_have_same_code(known, &release);
 		release.number = known->number;
 		if (is_known && known->likeness == 0 && release.likeness != 0) {
-			/* An older worker did not send this hash of its code. */
+			/* The release was registered by an older worker, which sent no `likeness`:
+			 * a hash of its code that does not depend on the consumer's name. */
 			known->likeness = release.likeness;
 			consumer->dirty = true;
 		}
@@ -332,8 +334,9 @@ static bool claims_admit_new(const struct ac_consumers *host,
 }
 
 /* Returns true if a token with the permissions `runner` (consumer_table.h) may run the projection.
- * `claim` is NULL if the token is already admitted. The permission `work` must cover the types that
- * the projection follows now, or a token could take over any name by raising the version. */
+ * `claim` is the release that the token's worker declares, or NULL if the token is already
+ * admitted. The permission `work` must cover the types that the projection follows now, or a token
+ * could take over any projection's name by declaring a higher version. */
 static bool claims_let_run(const Troupe__Consumer__Registration *entry, uint32_t runner,
 	const Troupe__Consumer__Release *claim)
 {
@@ -347,9 +350,10 @@ static bool claims_let_run(const Troupe__Consumer__Registration *entry, uint32_t
 		       (held->n_types > 0 && claims_common_types(held, claim) == held->n_types));
 }
 
-/* Returns true if the token may join the projection. The position is in the projection's database,
- * so a worker that shares the database takes no events from other workers. So the permission `feed`
- * is enough, until a token with a permission for this name has joined. */
+/* Returns true if a worker with this token may join the projection. The permission `feed` is
+ * enough, until a token with a permission that names this projection has joined. That is safe
+ * because the position is in the projection's database, so a worker that shares the database takes
+ * no events away from other workers. */
 static bool claims_let_join(const Troupe__Consumer__Registration *entry, uint32_t runner,
 	const Troupe__Consumer__Release *claim)
 {
@@ -358,8 +362,9 @@ static bool claims_let_join(const Troupe__Consumer__Registration *entry, uint32_
 	       claims_let_run(entry, runner, claim);
 }
 
-/* Records the joining token's permissions for the name. Ends the sessions of a token that held the
- * name only because it joined first. */
+/* Records the joining token's permissions in the entries of the projection that `key` names. Then
+ * ends the sessions whose tokens may no longer join it: they were admitted only because they came
+ * first. */
 static void claims_note_runner(struct ac_consumers *host, const Troupe__Consumer__Registration *key)
 {
 	struct ac_consumer *consumer;
@@ -444,8 +449,9 @@ struct ac_consumer *ac_claims_admit(struct ac_consumers *host, const char *name,
 		found = ac_consumer_new(host, pr_copy(&key.base, NULL));
 		found->created = host->calls;
 	}
-	/* Record the token's permissions only on the first attempt, or two Joins that wait for the
-	 * registry's save would keep overwriting each other's. */
+	/* Record the token's permissions only on the Join's first attempt. Otherwise two Joins that
+	 * are retried until the registry is saved would keep overwriting each other's
+	 * permissions. */
 	if (found != NULL && key.runner != 0 && is_first_try) {
 		claims_note_runner(host, &key);
 	}
@@ -454,8 +460,8 @@ struct ac_consumer *ac_claims_admit(struct ac_consumers *host, const char *name,
 
 /* ---- removing projections whose tables were replaced ---- */
 
-/* Returns true if a worker uses the consumer's tables. An outdated worker counts: it gets no
- * events, but has seen these tables in its database. */
+/* Returns true if a worker uses the projection's tables. A worker whose session is `outdated`
+ * counts too: it gets no events, but has seen these tables in its database. */
 static bool claims_is_in_use(const struct ac_consumer *consumer)
 {
 	const struct ac_consumer_session *session = TAILQ_FIRST(&consumer->sessions);
@@ -465,9 +471,10 @@ static bool claims_is_in_use(const struct ac_consumer *consumer)
 	return consumer->owner_count > 0 || session != NULL;
 }
 
-/* Returns true if the tables of `other` replace those of `idle`. Within one database, the live
- * tables replace earlier ones and an abandoned rebuild. Another database counts only if it was
- * registered after the workers of `idle` had gone: databases served side by side are intended. */
+/* Returns true if the projection `idle`, which has no workers, is superseded by `other`. Within one
+ * database, the live tables supersede earlier tables and an abandoned rebuild. Tables in another
+ * database do so only if they were registered after the workers of `idle` had gone, because a
+ * projection may serve several databases at once on purpose. */
 static bool claims_replaces(const struct ac_consumer *other, const struct ac_consumer *idle)
 {
 	if (!other->entry->projection || !claims_is_in_use(other) || ac_consumer_is_outlet(other) ||
@@ -475,7 +482,8 @@ static bool claims_replaces(const struct ac_consumer *other, const struct ac_con
 		!claims_let_run(idle->entry, other->entry->runner, NULL)) {
 		return false;
 	}
-	/* Removing a subscription loses its position, so only a higher version replaces it. */
+	/* Removing a subscription loses its position, so only a higher version of the same
+	 * subscription may replace it. */
 	if (idle->entry->subscription != NULL) {
 		return other->entry->subscription != NULL &&
 		       other->entry->generation > idle->entry->generation;

@@ -28,7 +28,8 @@
 struct ac_consumers;
 struct ac_shard;
 
-/* Counters that all instances on a node share, so that limits are node-wide. Start them at 0. */
+/* Counters that all instances of the consumer service on a node share, so that limits are
+ * node-wide. Start them at 0. */
 struct ac_consumers_load {
 	_Atomic uint64_t queued_bytes;
 	_Atomic uint32_t waiters;
@@ -36,7 +37,7 @@ struct ac_consumers_load {
 
 struct ac_consumers_options {
 	const struct ac_registry *registry;
-	struct rt_thread *thread; /* the shard thread that owns the group */
+	struct rt_thread *thread; /* the shard thread that owns `shard` */
 	struct ac_shard *shard;   /* the Raft group: a shard, or the meta group */
 	uint32_t shard_count;
 	const char *cluster; /* the cluster's id; borrowed */
@@ -71,8 +72,9 @@ void ac_consumers_redirect_progress(const struct ac_registry *registry, struct p
  * ac_consumers_group_of. Any thread may call this. */
 void ac_consumers_address(
 	const struct ac_registry *registry, uint32_t shard_count, struct ac_call *call);
-/* If the List is for the consumers of all home shards, takes it and returns true. The meta group's
- * instance handles such calls on every node, whether it leads or not. */
+/* If the call is a List of the consumers of all shards, takes ownership of it and returns true. The
+ * meta group's instance of this service handles such calls on every node, whether it leads or
+ * not. */
 bool ac_consumers_list_all(struct ac_consumers *host, struct ac_call *call);
 
 /* Handles a call to the service. The call always gets a response, either later or before this

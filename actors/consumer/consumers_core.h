@@ -54,12 +54,13 @@ void ac_consumers_keep_text(char **text, struct rt_bytes value);
 void ac_consumers_set_field(char **field, struct rt_bytes value);
 
 /* ---- registry.c ---- */
-/* Starts a read of the registry if one was requested, or saves a changed entry. */
+/* Starts a read of the registry of consumers if a read was requested, or else saves a registry
+ * entry that has changed. */
 void ac_claims_run(struct ac_consumers *host);
 /* Returns true if all changed entries, and all positions written to the shard, are durable. */
 bool ac_claims_are_saved(const struct ac_consumers *host);
-/* Returns true if the consumers are loaded and, if `fresh` is set, the registry was read after the
- * call arrived. Otherwise requests a read. */
+/* Returns true if the consumers are loaded and, if `fresh` is set, the stored registry of consumers
+ * was read after the waiter's call arrived. Otherwise requests a read of the registry. */
 bool ac_claims_are_current(const struct ac_consumer_waiter *waiter, bool fresh);
 /* Returns the registry entry of a process manager, or NULL. The entries of other home shards are
  * only as recent as the last read. */
@@ -71,20 +72,24 @@ void ac_claims_unload(struct ac_consumers *host);
 Troupe__Consumer__Registration *ac_claims_unpack(const Troupe__Consumer__Row *row);
 
 /* ---- handover.c ---- */
-/* Returns false if the call is for another instance, given whether the feature `runs` is on. */
+/* Returns false if the call must go to another instance of the consumer service. The meta group's
+ * instance serves all consumers until the feature `runs` is on; then each consumer is served by the
+ * shard that its name hashes to. */
 bool ac_handover_admits(const struct ac_consumers *host, const struct ac_call *call);
-/* Returns true for the meta group's instance once the feature `runs` is on. Its loop then calls
- * ac_handover_run instead of running consumers, until none is left. */
+/* Returns true for the consumer service on the meta group's leader once the feature `runs` is on.
+ * Its loop then calls ac_handover_run, which moves the consumers to the leaders of data shards,
+ * instead of running consumers, until none is left. */
 bool ac_handover_has_begun(const struct ac_consumers *host);
 void ac_handover_run(struct ac_consumers *host);
-/* Returns true if a home shard must delay loading, because the meta group will save this entry. */
+/* Returns true if the consumer's home shard (the shard that takes over serving it) must delay
+ * loading, because the meta group's leader has yet to save this entry as handed over. */
 bool ac_handover_awaits(struct ac_consumers *host, const Troupe__Consumer__Registration *entry);
 /* Forwards a worker's Report to the meta group, while the consumer is still moving from there to
  * this shard. */
 void ac_handover_relay(struct ac_consumer_waiter *waiter);
 
 /* ---- claims.c ---- */
-/* Returns true if the registry's limits leave space for this consumer beside all others. */
+/* Returns the number of outlets in the whole cluster, whichever shard manages them. */
 bool ac_claims_fits(const struct ac_consumer *consumer);
 /* Returns the number of outlets in all home shards. */
 uint32_t ac_claims_count_outlets(const struct ac_consumers *host);
@@ -132,11 +137,12 @@ struct ac_permission *ac_scope_parse(struct rt_bytes text, uint32_t *count);
 /* Returns true if the feed permissions exclude entities that the consumer has followed so far. */
 bool ac_scope_is_narrowed(const struct ac_consumer *consumer, const Troupe__Consumers__Join *join,
 	struct rt_bytes permissions);
-/* Records the feed permissions of a joining worker. Sets the entry's `scope_has_changed` if they
- * cover other entities than the recorded permissions. */
+/* Records the feed permissions of a joining worker. Sets `scope_has_changed` in the consumer's
+ * registration if they cover a different set of entities than the permissions recorded before. */
 void ac_scope_note(struct ac_consumer *consumer, const Troupe__Consumers__Join *join,
 	struct rt_bytes permissions);
-/* Clears `scope_has_changed`, and adopts the current workers' permissions. Keeps `has_skipped`. */
+/* Clears the entry's `scope_has_changed`, and records the current workers' feed permissions as the
+ * consumer's. Leaves the entry's `has_skipped` unchanged. */
 void ac_scope_reset(struct ac_consumer *consumer);
 
 /* ---- stream.c ---- */
@@ -145,14 +151,15 @@ void ac_selection_init(struct ac_selection *selection, const Troupe__Consumers__
 	struct rt_bytes permissions);
 void ac_selection_done(struct ac_selection *selection);
 bool ac_selection_equal(const struct ac_selection *a, const struct ac_selection *b);
-/* Opens the stream, which must be closed, at the `origin` of each shard. */
+/* Opens the consumer's stream (its reader of the feed), which must be closed. In each shard,
+ * reading begins at the offset in that shard's field `origin`. */
 void ac_stream_open(struct ac_consumer *consumer, const struct ac_selection *selection);
 /* Rewinds the consumer and drops all queued events. Does nothing if the stream is closed. */
 void ac_stream_close(struct ac_consumer *consumer);
-/* Reads ahead in the shards whose queues have capacity. */
+/* Reads ahead in the feed, for each shard whose queue of events has capacity. */
 void ac_stream_run(struct ac_consumer *consumer);
-/* Starts the next read soon and without long polling, because a caller waits for `read` to
- * advance. */
+/* Starts the next read of the feed soon and without long polling, because a caller waits for a
+ * shard's read offset (`read`) to advance. */
 void ac_stream_hurry(struct ac_consumer *consumer);
 /* Lets a projection continue without the events that sweeps have removed so far. */
 void ac_stream_accept_removals(struct ac_consumer *consumer);
@@ -176,18 +183,21 @@ struct ac_start *ac_start_new(struct ac_consumer *consumer, uint64_t time_ms);
 /* Continues the search, and wakes the consumer after each read. Returns an offset for each shard,
  * or NULL until the search is complete. */
 const uint64_t *ac_start_run(struct ac_start *start);
-/* Continues consumer->start, if there is one. Returns true when that search has just ended; its
- * result is then each shard's `origin`. */
+/* Continues the search for the consumer's start position (consumer->start), if there is one.
+ * Returns true when the search has just ended; each shard's `origin` then holds the offset at which
+ * reading starts. */
 bool ac_start_find_origin(struct ac_consumer *consumer);
 void ac_start_free(struct ac_start **start); /* sets *start to NULL; it may already be NULL */
 
 /* ---- the files of front.h ---- */
-/* Creates `front` for a new process manager. */
+/* Creates consumer->front, the state with which the service handles the calls for a new process
+ * manager (front.h). */
 void ac_front_init(struct ac_consumer *consumer);
 void ac_front_done(struct ac_consumer *consumer);
 /* Returns true if a worker of this release is connected to any run engine. */
 bool ac_front_runs_release(const struct ac_consumer *consumer, uint32_t release);
-/* Returns false while a List call still waits for the status of its process managers' engines. */
+/* Returns false while a List call still waits for the engines to report the status of the process
+ * managers that it lists. */
 bool ac_front_are_surveyed(struct ac_consumer_waiter *waiter);
 const char *ac_front_state(const struct ac_consumer *consumer);
 /* Adds the status that the run engines have reported to the consumer's entry in a Listing. */
@@ -204,27 +214,32 @@ void ac_consumer_projection_rewind(struct ac_consumer *consumer);
 /* Adopts the position that the worker with this Join has found in the projection's database. */
 void ac_consumer_projection_set_position(
 	struct ac_consumer *consumer, const Troupe__Consumers__Join *join, const char *position);
-/* Returns the stored position or, with `to`, the position after the delivery, as malloc'd text. */
+/* Returns, as malloc'd text, the projection's stored feed position or, if `to` is true, the
+ * position that it will have after the current delivery. */
 char *ac_consumer_projection_print(const struct ac_consumer *consumer, bool to);
 /* Marks a failing event to be parked (dead-lettered) with its next delivery. */
 void ac_consumer_projection_park(struct ac_consumer *consumer, struct ac_queued_event *pending);
 
 /* ---- subscription.c ---- */
-/* Sets the database and generation in a subscription's Join. Fails the call and returns false if
- * the cluster does not support subscriptions yet. */
+/* A subscription has no database, so this fills in the reserved database name and the generation in
+ * its Join. Fails the call and returns false if the Join is invalid, or if the cluster does not
+ * support subscriptions yet. */
 bool ac_subscription_check(
 	const struct ac_consumers *host, Troupe__Consumers__Join *join, struct ac_call *call);
 /* Makes a new consumer a subscription. It starts at `position` or, if that is empty, where the Join
  * says. */
 void ac_subscription_begin(
 	struct ac_consumer *consumer, const Troupe__Consumers__Join *join, const char *position);
-/* Records where a new subscription starts, once that has been found and put into each shard's
- * `origin`. */
+/* Records a new subscription's start position. Call it once the search for that position has set
+ * `origin`, the start offset, for each of the consumer's shards. */
 void ac_subscription_set_origin(struct ac_consumer *consumer);
-/* Continues from the entry's position, unless that belongs to another cluster. */
+/* Resumes a subscription from the position in its registry entry, unless that position belongs to
+ * another cluster. */
 void ac_subscription_resume(struct ac_consumer *consumer);
-/* The next two functions do nothing unless the consumer is a subscription. */
-/* Copies the `stored` offsets into the entry, which ac_subscription_run saves when that is due. */
+/* Copies each shard's `stored` offset into the position in the consumer's registry entry.
+ * ac_subscription_run saves that position when a save is due. */
+/* Copies each shard's `stored` offset into the consumer's registry entry in memory.
+ * ac_subscription_run saves that position when a save is due. */
 void ac_subscription_note_position(struct ac_consumer *consumer, bool delivered);
 /* Saves the position if that is due or, with `now`, at once. */
 void ac_subscription_run(struct ac_consumer *consumer, bool now);
@@ -239,10 +254,12 @@ void ac_subscription_note_saved(struct ac_consumer *consumer);
 const char *ac_subscription_saved_position(const struct ac_consumer *consumer);
 
 /* ---- position_rows.c ---- */
-/* Returns true once the shard's rows are in memory, and starts to read them otherwise. */
+/* Returns true once the rows that store subscriptions' positions in this shard are in memory.
+ * Otherwise starts to read them. */
 bool ac_position_rows_read(struct ac_consumers *host);
-/* Returns the position in the consumer's row, or NULL if it has none. The text is valid until
- * ac_position_rows_prune, which deletes the rows that this function has not returned. */
+/* Returns the position that the shard's log stores for this subscription, or NULL if it has none.
+ * The text is valid until ac_position_rows_prune, which deletes the stored positions that this
+ * function has not returned. */
 const char *ac_position_rows_take(const struct ac_consumer *consumer);
 void ac_position_rows_prune(struct ac_consumers *host);
 /* Forgets the rows that were read. */
@@ -263,10 +280,12 @@ Troupe__Consumers__Join *ac_outlet_join_new(
 /* Advances a rebuild until it has caught up with the live tables, and may replace them. Does
  * nothing unless the consumer is a rebuild. */
 void ac_rebuild_run(struct ac_consumer *consumer);
-/* Resets a rebuild's catch-up state, so that the live tables no longer wait for the rebuild. */
+/* Resets a rebuild's catch-up state. Near its end a rebuild holds the live tables back at its own
+ * offsets; this lets them advance freely again. */
 void ac_rebuild_reset(struct ac_consumer *consumer);
-/* If a rebuild holds these live tables back, returns its shards, whose `stored` offsets the live
- * tables must not pass. Otherwise returns NULL. */
+/* `live` is the consumer that writes a projection's live tables. If it must wait for a rebuild to
+ * catch up, returns the rebuild's shards, whose `stored` offsets `live` must not pass. Otherwise
+ * returns NULL. */
 const struct ac_consumer_shard *ac_rebuild_ceiling(const struct ac_consumer *live);
 
 /* ---- waiting_events.c ---- */
@@ -315,7 +334,8 @@ void ac_registration_describe(const Troupe__Consumer__Registration *entry,
 	const Troupe__Consumer__Release *release, Troupe__Consumers__Consumer *out);
 
 /* ---- list_all.c ---- */
-/* Fails the List calls that are still waiting for responses from home shards. */
+/* Fails the List calls that still wait for responses from the shards that serve the consumers
+ * (their home shards). */
 void ac_list_jobs_end(struct ac_consumers *host);
 
 /* ---- operator.c ---- */

@@ -83,14 +83,16 @@ struct ac_consumer_shard {
 	/* While a delivery is built: the first event that is not in it. */
 	struct ac_queued_event *cursor;
 	bool building;
-	uint64_t to;   /* the offset at which the delivery ends */
-	uint64_t goal; /* for rebuild.c: the feed's end when the current round began */
+	uint64_t to; /* the offset at which the delivery ends */
+	/* for rebuild.c: the offset that a rebuild must reach next, which is where the feed ended
+	 * when this goal was set */
+	uint64_t goal;
 	uint32_t stored_mark, to_mark; /* the history marks of `stored` and `to` */
 };
 
 struct ac_stream {
 	struct ac_selection selection;
-	struct ac_permission *permissions; /* the selection's permissions, parsed */
+	struct ac_permission *permissions; /* the feed permissions in `selection`, parsed */
 	uint32_t permission_count;
 	bool open;
 	struct ac_request *request;
@@ -104,8 +106,9 @@ struct ac_stream {
 	uint64_t retry_ms;     /* no read starts before this time */
 	uint64_t failing_ms;   /* since when reads have failed; 0 if the last one succeeded */
 	uint64_t count, bytes; /* number and size of the queued events */
-	/* The values of ac_consumers_meta_offset and ac_catalog_needs_so_far when the last queued
-	 * event was read. */
+	/* How current the node's catalog must be to know the releases that wrote the queued events:
+	 * the values of ac_consumers_meta_offset and ac_catalog_needs_so_far when the last of them
+	 * was read. */
 	uint64_t meta_offset;
 	struct ac_catalog_need catalog_need;
 	char *gone; /* why the position does not fit the log, as after a restore; else NULL */
@@ -128,30 +131,41 @@ struct ac_consumer_session {
 
 	struct ac_call *poll;
 	uint64_t poll_until_ms, lease_until_ms;
-	struct rt_bytes work; /* the last numbered response to a Poll, until the next confirms it */
+	/* The last response to a Poll that had a number, kept until the next Poll confirms its
+	 * receipt. */
+	struct rt_bytes work;
 	uint64_t number;
 	struct ac_consumer_waiter *action;
 	uint64_t action_ticket; /* 0 until the operator's instruction has been sent */
 	uint32_t share; /* index in consumer->owners, from 1; 0 if the worker is on standby */
-	uint32_t turn;  /* the shard with which the next Work begins */
+	/* the shard whose events go first into the next Work message for the worker */
+	uint32_t turn;
 
 	struct ac_queued_event **flight; /* a projection's events in flight, in order */
 	size_t flight_count, flight_cap, flight_bytes;
 
-	struct ac_relay *relay; /* NULL unless the consumer has a `front` */
+	/* passes the worker's messages to the run engines; NULL unless the consumer is a process
+	 * manager */
+	struct ac_relay *relay;
 
 	/* Used by projection.c. */
 	uint64_t ticket; /* ticket of the delivery in flight; 0 if there is none */
 	uint64_t sent_ms, retry_ms;
 	uint32_t failures; /* consecutive failures of the worker's database */
-	bool voided;       /* the projection was rewound while that delivery was in flight */
-	bool verify;       /* the worker gets a delivery even if the position does not move */
-	bool retried;      /* the last delivery was the retry of a single failing record */
-	bool told;         /* the worker knows that it has caught up, or that stream.gone is set */
+	/* the projection was rewound while the delivery `ticket` was in flight */
+	bool voided;
+	/* Forces a delivery to the worker, even if it has no events and does not advance the
+	 * position. */
+	bool verify;
+	bool retried; /* the last delivery was the retry of a single failing record */
+	/* the worker has been told that its rebuild has caught up, or that its position does not
+	 * fit the log (stream.gone) */
+	bool told;
 	/* True if `stored` is ahead of the entry's position, because it includes deliveries that
 	 * the outlet's node has not committed yet. */
 	bool provisional;
-	uint64_t uncommitted; /* number of events in those deliveries */
+	/* number of events in the deliveries that the outlet's node has not committed yet */
+	uint64_t uncommitted;
 };
 
 /* The operations in which process managers and projections differ. */
@@ -180,23 +194,26 @@ struct ac_consumer {
 	bool awake;
 	/* A worker has joined since the last pass, so failed events are retried at once. */
 	bool joined;
-	bool joining;    /* a Join has waited for this consumer since the last tick */
-	bool positioned; /* true once `origin` is known in all shards */
-	/* The values of host->calls at the first Join and at the workers' last call; 0 if there was
-	 * none. */
+	bool joining; /* a Join has waited for this consumer since the last tick */
+	/* true once each shard's `origin`, the offset at which reading begins, is known */
+	bool positioned;
+	/* Logical timestamps, taken from the counter host->calls, of the first Join and of the
+	 * workers' last call; 0 if there was none. */
 	uint64_t created, heard;
 	uint64_t heard_ms; /* time of the workers' last call */
 
 	TAILQ_HEAD(, ac_consumer_session) sessions;
 	uint32_t session_count;
-	/* Shard s belongs to owners[s % owner_count]. */
+	/* When the consumer began to wait for the deliveries in flight to finish, so that a new
+	 * release can change which events it gets; 0 if it is not waiting. */
 	struct ac_consumer_session *owners[AC_CONSUMER_SESSIONS_MAX];
 	uint32_t owner_count;
 	/* When deliveries began to drain for a change of the selection; 0 if they are not
 	 * draining. */
 	uint64_t draining_ms;
 
-	struct ac_front *front; /* NULL unless the consumer is a process manager */
+	/* handles the calls for a process manager (front.h); NULL for other consumers */
+	struct ac_front *front;
 	struct ac_stream stream;
 	struct ac_start *start; /* the search for the consumer's first position */
 	struct ac_consumer_shard *shards;
@@ -207,17 +224,22 @@ struct ac_consumer {
 	char *error;
 
 	struct {
-		bool starting; /* the database has yet to store where the projection starts */
-		/* While a delivery is built: the result of ac_rebuild_ceiling. */
+		/* the projection's start position is not stored in the worker's database yet */
+		bool starting;
+		/* While a delivery is built: the shards of a rebuild whose `stored` offsets the
+		 * delivery must not pass, or NULL (see ac_rebuild_ceiling). */
 		const struct ac_consumer_shard *ceiling;
 		/* Used by rebuild.c. */
 		bool holds_live; /* the live tables get only what this rebuild has committed */
 		bool caught_up;
-		uint64_t moved_ms;    /* when the rebuild last committed, or had nothing to do */
-		struct ac_start *end; /* looks up the feed's end, the rebuild's next goal */
-		/* when the rebuild's goal was set to the feed's end; 0 if it has no goal */
+		uint64_t moved_ms; /* when the rebuild last committed, or had nothing to do */
+		/* looks up the feed's end, which the rebuild must reach next */
+		struct ac_start *end;
+		/* when the rebuild's goal, the position that it must reach, was last set to the
+		 * feed's end; 0 if it has no goal */
 		uint64_t goal_ms;
-		uint32_t rounds; /* how often the rebuild has reached its goal */
+		/* how often the rebuild has reached its goal, the feed's end as last looked up */
+		uint32_t rounds;
 		/* Used by waiting_events.c. */
 		uint64_t cycles_ms, probe_ms;
 		struct ac_request *request; /* asks the leader whether the cause `asked` exists */
@@ -226,9 +248,9 @@ struct ac_consumer {
 	} projection;
 	struct {
 		bool unsaved;   /* the entry's position has moved since it was saved */
-		bool delivered; /* some events were delivered since then */
+		bool delivered; /* some events were delivered since the position was saved */
 		uint64_t saved_ms;
-		uint64_t saved_sum; /* the sum of the position's offsets at that time */
+		uint64_t saved_sum; /* the sum of the position's offsets when it was last saved */
 		/* The last two positions that were saved, or NULL. `written` is in the row at
 		 * `written_offset`, which may not be committed yet. */
 		char *saved, *written;
@@ -246,11 +268,12 @@ struct ac_consumer_waiter {
 	void *message; /* the unpacked payload; NULL once the handler has taken it */
 	char name[PR_ID_MAX + 1];
 	uint64_t began_ms, deadline_ms;
-	uint64_t number; /* the value of host->calls when the call came */
-	bool relayed;    /* for handover.c: the meta group has been asked */
-	uint32_t stage;  /* the handler's own state; starts at 0 */
-	bool probe;      /* for wait.c: the checkpoint was read since the feed was last read */
-	bool finished;   /* the call's response is set */
+	/* the call's serial number: host->calls, the count of received calls, when it arrived */
+	uint64_t number;
+	bool relayed;   /* for handover.c: this Report call was forwarded to the meta group */
+	uint32_t stage; /* the handler's own state; starts at 0 */
+	bool probe;     /* for wait.c: the checkpoint was read since the feed was last read */
+	bool finished;  /* the call's response is set */
 	struct ac_consumers *host;
 	struct ac_request *request;
 	uint64_t again_ms, goal;
@@ -259,12 +282,12 @@ struct ac_consumer_waiter {
 	/* The status that this call gathers from all shards (survey.h), as for a process manager in
 	 * a C module; or NULL. */
 	struct ac_survey *survey;
-	char *why; /* an engine's reason why a Wait is still waiting, or NULL */
+	char *why; /* why a Wait call cannot finish yet, as a run engine has reported it; or NULL */
 	/* The session that carries out the operator's instruction. */
 	struct ac_consumer_session *session;
 	struct pr_shard_offsets *places; /* the offsets that the call still waits for */
-	/* For Start: the shards that have yet to start, each with its first offset. These may be
-	 * all shards, which is more than `places` holds. */
+	/* For the call Start: the shards in which the consumer has yet to start, each with its
+	 * first offset. This is a separate array because `places` is too small for all shards. */
 	struct pr_shard_offset *starts;
 	uint32_t start_count;
 };
@@ -276,7 +299,9 @@ struct ac_consumers {
 	bool leading;
 	uint64_t led_ms;
 
-	uint64_t surveys; /* the last serial number that ac_survey_serial issued */
+	/* the last serial number from ac_survey_serial, which orders requests for the engines'
+	 * status */
+	uint64_t surveys;
 
 	struct rt_post post;
 	bool posted;
@@ -285,7 +310,8 @@ struct ac_consumers {
 
 	TAILQ_HEAD(, ac_consumer) consumers;
 	TAILQ_HEAD(, ac_consumer_waiter) waiters;
-	uint64_t tickets, calls; /* numbers of tickets issued and calls received so far */
+	/* counts of the delivery ids (tickets) issued and of the calls received so far */
+	uint64_t tickets, calls;
 
 	/* Used by registry.c. */
 	bool loaded;
@@ -293,11 +319,12 @@ struct ac_consumers {
 	struct {
 		struct ac_request *request;
 		uint64_t retry_ms;
-		uint64_t seq; /* the table's sequence number when it was last read or written */
-		/* The values of `calls` when the read in flight began, and when the last successful
-		 * read began. */
+		/* the sequence number of the registry's entity when it was last read or written */
+		uint64_t seq;
+		/* How many calls had been received (`calls`) when a read of the registry began:
+		 * `reading` for the read in flight, and `read` for the last successful one. */
 		uint64_t reading, read;
-		bool wanted;   /* a read of the table has been requested */
+		bool wanted;   /* a read of the stored registry has been requested */
 		bool has_read; /* the last request was a read, so a save comes next */
 		/* The entries of consumers whose home is another shard. */
 		Troupe__Consumer__Registration **others;
@@ -307,8 +334,8 @@ struct ac_consumers {
 	struct ac_position_rows {
 		struct ps_job job; /* must be first */
 		struct ps_barrier barrier;
-		/* `busy` is true while the barrier or the job is in flight. `outdated` is true if
-		 * leadership has ended since they began. */
+		/* `busy` is true while `barrier` or `job` is in flight. `outdated` is true if this
+		 * node has lost the leadership since they began. */
 		bool busy, outdated, are_read;
 		uint32_t shard;
 		rt_err err;
@@ -318,14 +345,16 @@ struct ac_consumers {
 		uint64_t offset;              /* log offset of the last record written */
 	} rows;                               /* used by position_rows.c */
 
-	uint64_t handover_ms; /* when this instance began to take part in a handover, or 0 */
+	/* When this instance began its part in moving consumers from the meta group's leader to the
+	 * shards' leaders (handover.c), or 0. */
+	uint64_t handover_ms;
 	LIST_HEAD(, ac_list_job) list_jobs;
 
 	struct {
 		struct ac_request *request;
 		struct ac_catalog_read read;
-		/* Offsets in the meta group's log: `reading` when `request` began, and `known` up
-		 * to which the local catalog is current. */
+		/* Two offsets in the meta group's log. `reading` is where that log was committed
+		 * when `request` began. The local catalog has all entries up to `known`. */
 		uint64_t reading, known;
 		uint64_t retry_ms;
 	} catalog; /* used by event_readers.c */
@@ -336,15 +365,17 @@ static inline uint64_t ac_consumers_now_ms(const struct ac_consumers *host)
 	return rt_thread_now_ms(host->options.thread);
 }
 
-/* Returns true if the instance belongs to a shard, and false if it belongs to the meta group. */
+/* Returns true if this instance of the consumer service runs in an ordinary shard (the "home" of
+ * the consumers that it serves), and false if it runs in the meta group. */
 static inline bool ac_consumers_is_home(const struct ac_consumers *host)
 {
 	return host->options.shard->index < host->options.shard_count;
 }
 
-/* Returns a number that grows whenever the catalog may have grown unnoticed. For a shard's instance
- * it is always 1, because that relies on the catalog lengths in the shards' logs (catalog_mark.h).
- * Older nodes omit those from feed pages, so the 1 makes it read the catalog once anyway. */
+/* Returns a number that grows whenever the catalog may have grown unnoticed. A consumer service on
+ * a data shard always gets 1, because it learns of growth from the catalog lengths in the shards'
+ * logs (catalog_mark.h). Older nodes omit those lengths from feed pages, so the 1 makes the service
+ * read the catalog once anyway. */
 static inline uint64_t ac_consumers_meta_offset(const struct ac_consumers *host)
 {
 	return ac_consumers_is_home(host) ? 1 : host->options.shard->committed;

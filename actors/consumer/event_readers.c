@@ -1,5 +1,6 @@
-/* event_readers.c - reads the catalog, so that the node knows the releases that wrote the events
- * for its consumers (actors/consumer/process/readers.h). */
+/* event_readers.c - refreshes the node's copy of the catalog before consumers get events. The node
+ * must know the release that wrote an event, to tell whether a consumer would misread the event
+ * (actors/consumer/process/readers.h). */
 #include "actors/consumer/consumers_core.h"
 
 #define RETRY_MS 100u
@@ -21,9 +22,10 @@ static void readers_catalog_answered(void *owner, const struct ac_call *call)
 	}
 }
 
-/* A release is in the meta group's log before it writes its first event, but the node updates its
- * copy of the catalog only once a second. A node without that log learns of the release from its
- * own shards' logs (catalog_mark.h), and from the nodes that serve it the other shards' feeds. */
+/* Checks that the local catalog has the releases that wrote the consumer's events. A release is in
+ * the meta group's log before it writes its first event, but the node updates its copy of the
+ * catalog only once a second. A node without that log learns that its copy is behind from its own
+ * shards' logs (catalog_mark.h), and from the nodes that serve it the other shards' feeds. */
 bool ac_readers_are_ready(struct ac_consumer *consumer)
 {
 	struct ac_consumers *host = consumer->host;

@@ -1,4 +1,4 @@
-/* front.c - the kind of consumer for process managers. */
+/* front.c - implements struct ac_consumer_kind for the process managers that run in workers. */
 #include "actors/consumer/front.h"
 
 #include "actors/consumer/relay.h"
@@ -88,9 +88,10 @@ void ac_front_save_origin(
 	free(reach.shards);
 }
 
-/* Detects offsets that the front did not write. They come from a worker that reads the feed itself,
- * and stores its runs' operations in "$journal". On the first read there is nothing to compare, so
- * more than one event in process/NAME (the first position) counts as such progress. */
+/* Detects offsets in the entity process/NAME that the consumer service did not write. They come
+ * from a worker that reads the feed itself, and stores its runs' operations in "$journal". The
+ * first read has nothing to compare with. It assumes such a worker if process/NAME has more than
+ * one event, since the first only stores the starting position. */
 static void front_notice_foreign_progress(struct ac_consumer *consumer)
 {
 	struct ac_front *front = consumer->front;

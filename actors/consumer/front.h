@@ -26,24 +26,34 @@
 
 struct ac_front {
 	struct ac_survey *survey;
-	uint64_t survey_ms;  /* when the run engines are next asked for their status */
-	uint64_t gate_ms;    /* see ac_gate_open */
-	uint64_t periodic;   /* serial number of the last such periodic request, or 0 */
-	uint64_t entry_hash; /* hash of the Registration that the engines were last told to read */
-	/* The last known sum of the offsets in process/NAME; valid only if `sum_known` is set. */
+	uint64_t survey_ms; /* when the run engines are next asked for their status */
+	uint64_t gate_ms;   /* see ac_gate_open */
+	/* serial number of the last status request that survey_ms triggered, or 0 */
+	uint64_t periodic;
+	/* hash of the process manager's registry entry (Registration) when the run engines were
+	 * last told to reread it */
+	uint64_t entry_hash;
+	/* The last known sum of the offsets that the entity process/NAME stores as the process
+	 * manager's position; valid only if `sum_known` is set. */
 	uint64_t stored_sum;
 	bool sum_known;
 	uint64_t foreign_ms; /* when a worker that reads the feed itself last saved progress */
 
 	/* Used by front_start.c. */
-	bool decided; /* a new name has a start position, or is suspected of being a rename */
-	bool placing; /* the start position is being found, or saved in the entity process/NAME */
+	/* The process manager's name is new, and has either got a start position or is suspected of
+	 * being another one's new name. */
+	bool decided;
+	/* the process manager's first position is being looked up, or saved in the entity
+	 * process/NAME */
+	bool placing;
 	struct ac_request *request;
 	uint64_t retry_ms;
-	/* Gathers the status of the process manager that has the same code under another name. */
+	/* If this name may be a rename: gathers the status of the process manager that has the same
+	 * code under another name. */
 	struct ac_survey *original;
 	uint64_t original_serial, original_ms;
-	struct ac_survey *after; /* gathers the status of the one that `start --after` names */
+	/* gathers the status of the process manager that `start --after` names */
+	struct ac_survey *after;
 };
 
 /* Returns true while process managers wait for the feature `runs`. */
@@ -72,10 +82,12 @@ void ac_front_save_origin(
 	struct ac_consumer *consumer, struct ac_request **slot, ac_request_done *done, void *owner);
 
 /* ---- front_start.c ---- */
-/* Continues to find and save a first position. Also starts a process manager that is held as a copy
- * (see front_start.c) if its worker turns out to run the original too. */
+/* Advances the work of finding and saving a new process manager's start position. A process manager
+ * that has another one's code is held back as a suspected rename (see front_start.c); this also
+ * starts it if its worker turns out to run the other one too. */
 void ac_front_start_run(struct ac_consumer *consumer);
-/* Returns false until a new name has a start position, or is suspected of being a rename. */
+/* For a process manager with a new name: returns true once it has a start position, or is suspected
+ * of being an existing process manager that was renamed. */
 bool ac_front_is_positioned(struct ac_consumer *consumer, struct ac_consumer_waiter *waiter);
 #define AC_FRONT_TEXT 1000u
 /* Explains that a process manager gets no events because it looks like a renamed one, and the fix.
@@ -95,14 +107,16 @@ bool ac_front_is_module(const struct ac_consumer_waiter *waiter);
 /* The functions below handle calls whose SHARD:OFFSET values wait.c or operator.c has parsed. For a
  * process manager in a C module, pass NULL as the `consumer` of ac_front_wait. */
 bool ac_front_wait(struct ac_consumer_waiter *waiter, struct ac_consumer *consumer, bool before);
-/* Surveys the named process manager in waiter->survey, and returns true once all shards have
- * responded. Fails the call, and sets waiter->finished, if a shard does not respond. */
+/* Gathers the named process manager's status from all engines in waiter->survey, and returns true
+ * once all shards have responded. Fails the call, and sets waiter->finished, if a shard does not
+ * respond. */
 bool ac_front_survey_name(struct ac_consumer_waiter *waiter, const char *name);
 /* Forwards Skip, Continue or Start to the engine of place.shard. `done` gets the response. */
 void ac_front_pass_on(struct ac_consumer_waiter *waiter, const char *verb,
 	struct pr_shard_offset place, ac_request_done *done);
-/* Returns false while the process manager is not ready to be removed. After true, either the call
- * has failed and waiter->finished is set, or the progress is saved in process/NAME. */
+/* Prepares to remove a process manager, by saving its progress in the entity process/NAME. Returns
+ * false while that is in progress. Returns true when the progress is saved, or when the call has
+ * failed, in which case waiter->finished is set. */
 bool ac_front_prepare_removal(struct ac_consumer_waiter *waiter, struct ac_consumer *consumer);
 
 #endif

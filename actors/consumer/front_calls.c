@@ -147,8 +147,9 @@ static void removal_saved(void *owner, const struct ac_call *call)
 	ac_consumers_wake(waiter->host);
 }
 
-/* Saves the shards' progress in process/NAME, because shards are not asked about an unregistered
- * name. The saved offsets must not pass a halted run, which would then count as finished. */
+/* Before a process manager is removed, saves the shards' progress in the entity process/NAME,
+ * because the shards are not queried for a name that is not registered. The saved offsets must not
+ * pass a halted run, which would then count as finished. */
 bool ac_front_prepare_removal(struct ac_consumer_waiter *waiter, struct ac_consumer *consumer)
 {
 	if (waiter->probe) {
@@ -176,8 +177,9 @@ bool ac_front_prepare_removal(struct ac_consumer_waiter *waiter, struct ac_consu
 
 /* ---- calls to process/NAME ---- */
 
-/* Returns true if the Skip or Offsets call needs the shards' checkpoints. It does not if it sets
- * `stored`, or if its payload is malformed, which the entity process/NAME reports. */
+/* Returns true if the Skip or Offsets call needs the checkpoints that the shards keep. Returns
+ * false if the entity process/NAME can respond alone: the call sets `stored` to ask only for that
+ * entity's data, or its payload is malformed. */
 static bool progress_needs_checkpoints(const struct pr_call *in, bool is_skip)
 {
 	struct ac_call copy = {.in = *in};
@@ -208,8 +210,8 @@ void ac_consumers_redirect_progress(const struct ac_registry *registry, struct p
 	}
 }
 
-/* Returns the status gathered for the call's process manager, or NULL if no run engine drives
- * it. */
+/* Returns the survey, which gathers the run engines' statuses, of the process manager that the call
+ * names. Returns NULL if no run engine drives that process manager. */
 static struct ac_survey *progress_survey(struct ac_consumer_waiter *waiter)
 {
 	struct ac_consumer *consumer = ac_consumers_find_process(waiter->host, waiter->name);
@@ -220,7 +222,8 @@ static struct ac_survey *progress_survey(struct ac_consumer_waiter *waiter)
 							  : waiter->survey;
 }
 
-/* Responds to the Skip with the entity's response, including its shard and offset. */
+/* Called when the entity process/NAME has responded to the command that stores a skip. Passes that
+ * response, including its shard and offset, on to the caller of Skip. */
 static void skip_stored(void *owner, const struct ac_call *call)
 {
 	struct ac_consumer_waiter *waiter = owner;
@@ -256,12 +259,15 @@ static void skip_store(struct ac_consumer_waiter *waiter)
 
 static void skip_reached(void *waiter, const struct ac_call *call)
 {
-	(void)call; /* Ignore errors: skipping a finished event does no harm. */
+	/* Store the skip even if advancing the offset failed: skipping a finished event does no
+	 * harm. */
+	(void)call;
 	skip_store(waiter);
 }
 
-/* Forwards a Skip to the entity process/NAME. If the event is already finished, first advances that
- * entity's offset to it, so that it refuses the Skip unless its command id shows a retry. */
+/* Forwards an operator's Skip to the entity process/NAME, which stores the process manager's
+ * progress. If the event is already finished, first advances the stored offset to that event. The
+ * entity then refuses the Skip, unless the command id shows it to be a retry. */
 bool ac_front_store_skip(struct ac_consumer_waiter *waiter)
 {
 	Troupe__Process__Skip *skip = waiter->message;
@@ -286,7 +292,8 @@ bool ac_front_store_skip(struct ac_consumer_waiter *waiter)
 	return false;
 }
 
-/* Raises the offsets to the shards' checkpoints, and removes the skips at or before them. */
+/* Raises each offset in `progress` to the checkpoint that its shard has reported. Then removes the
+ * entries of progress->skipped that are at or before the new offsets. */
 static void offsets_merge(Troupe__Process__Progress *progress, const struct ac_survey *survey)
 {
 	size_t kept = 0;
@@ -315,8 +322,9 @@ static void offsets_merge(Troupe__Process__Progress *progress, const struct ac_s
 	progress->n_skipped = kept;
 }
 
-/* Responds with the progress and the entity's sequence number, which a worker's next Reach uses as
- * its expected version. */
+/* Responds with the process manager's progress, and the sequence number of the entity process/NAME.
+ * A worker sends that number as the expected version of its next Reach, the command that advances
+ * the checkpoint. */
 static void offsets_reply(
 	struct ac_call *call, const Troupe__Process__Progress *progress, uint64_t seq)
 {

@@ -1,5 +1,6 @@
-/* front_listing.c - merges the engines' status reports for a process manager into its state, and
- * into its entry in a Listing. */
+/* front_listing.c - merges the status reports that the engines give for one process manager. The
+ * result determines the process manager's state, and fills its entry in the response to a List
+ * call. */
 #include <stdio.h>
 
 #include "actors/consumer/front.h"
@@ -14,7 +15,7 @@ struct totals {
 	Troupe__Consumers__Consumer sums;
 	char *error, *problem;         /* as reported by any one engine, or NULL */
 	uint32_t missed, first_missed; /* count of unreachable shards, and the first one */
-	uint64_t missed_ms;            /* the longest time for which one has been unreachable */
+	uint64_t missed_ms;            /* the longest time for which a shard has been unreachable */
 };
 
 static void totals_add(struct totals *totals, const Troupe__Runs__Status *status)
@@ -91,7 +92,9 @@ const char *ac_front_state(const struct ac_consumer *consumer)
 	}
 	if (consumer->session_count == 0 && ac_survey_any_worker(front->survey) == NULL &&
 		totals.missed < front->survey->shard_count) {
-		/* Check whether a worker that reads the feed itself is keeping up. */
+		/* No worker is connected, but one that reads the feed itself may be running the
+		 * process manager. It counts if it has saved progress recently, or the lag is
+		 * small. */
 		bool elsewhere = front->foreign_ms > consumer->heard_ms &&
 				 (ac_consumers_now_ms(consumer->host) - front->foreign_ms <
 						 AC_CONSUMER_STALL_MS ||
@@ -109,8 +112,10 @@ const char *ac_front_state(const struct ac_consumer *consumer)
 
 /* ---- List ---- */
 
-/* Every node lists the consumers once a second. Such calls (verb "recent") reuse the periodic
- * survey, because asking all engines each time would make a node's work grow with the cluster. */
+/* Returns true once the engines' status of each listed process manager is known, or the wait has
+ * timed out. Every node lists the consumers once a second. Such calls (verb "recent") reuse the
+ * status that is polled periodically, because asking all engines each time would make a node's work
+ * grow with the cluster. */
 bool ac_front_are_surveyed(struct ac_consumer_waiter *waiter)
 {
 	const Troupe__Consumers__Ask *ask = waiter->message;
@@ -134,8 +139,9 @@ bool ac_front_are_surveyed(struct ac_consumer_waiter *waiter)
 				   (patience_ms < SURVEY_MS ? patience_ms : SURVEY_MS);
 }
 
-/* Adds the engines' workers to out->owners. That list already has the workers of relayed sessions,
- * which the engines identify by their session ids. */
+/* Adds the workers that the saga engines report to out->owners. That list already has the older
+ * workers that the consumer service relays for. The engines report those by session id, so none is
+ * added twice. */
 static void front_add_workers(const struct ac_consumer *consumer, Troupe__Consumers__Consumer *out,
 	struct rt_arena *arena)
 {

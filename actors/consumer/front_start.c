@@ -17,13 +17,15 @@
 #include "runtime/base/log.h"
 
 #define RETRY_MS  100u
-/* How long a Join that looks like a rename waits for its worker to join under the old name too. */
+/* If a process manager joins with the same code as one of another name, it may have been renamed.
+ * Its Join waits this long to see whether the worker also joins under the old name. */
 #define BESIDE_MS 2000u
 #define WATCH_MS  200u
 
 /* ---- the first position ---- */
 
-/* Sets the entry's `copy_of`, and has it saved unless a first Join is about to do that anyway. */
+/* Sets the registry entry's `copy_of`: the process manager of which this one seems to be a rename,
+ * or "". Has the entry saved, unless the consumer's first Join is about to save it anyway. */
 static void start_set_copy_of(struct ac_consumer *consumer, const char *name)
 {
 	Troupe__Consumer__Registration *entry = consumer->entry;
@@ -85,8 +87,8 @@ char *ac_front_explain_copy(const struct ac_consumer *consumer, char out[AC_FRON
 	return out;
 }
 
-/* Returns true if the entry is a possible original: a process manager with the Join's code, tag and
- * types. Both lists of types are sorted. */
+/* Returns true if the joining process manager may be `entry` under a new name: `entry` is a process
+ * manager with the Join's code, tag and types. Both lists of types are sorted. */
 static bool start_has_code_of(
 	const Troupe__Consumer__Registration *entry, const Troupe__Consumers__Join *join)
 {
@@ -103,8 +105,8 @@ static bool start_has_code_of(
 	return same && join->code[0] != '\0' && !entry->projection && entry->copy_of[0] == '\0';
 }
 
-/* Returns the entry's name if it has the Join's code, and sorts after `previous` and before `best`.
- * Otherwise returns `best`. */
+/* Returns the entry's name if the entry has the same program code as the joining process manager,
+ * and the name sorts after `previous` and before `best`. Otherwise returns `best`. */
 static const char *start_prefer(const char *best, const Troupe__Consumer__Registration *entry,
 	const Troupe__Consumers__Join *join, const char *previous)
 {
@@ -113,7 +115,8 @@ static const char *start_prefer(const char *best, const Troupe__Consumer__Regist
 	return better && start_has_code_of(entry, join) ? entry->name : best;
 }
 
-/* Returns the first name after `previous` of a process manager with the Join's code, or NULL. */
+/* Returns the first name after `previous` of a process manager that has the same code as the one in
+ * the worker's Join request, or NULL. */
 static const char *start_next_original(
 	const struct ac_consumers *host, const Troupe__Consumers__Join *join, const char *previous)
 {
@@ -137,8 +140,9 @@ static void start_watch(struct ac_consumer *consumer, const char *original)
 	front->original_ms = ac_consumers_now_ms(consumer->host) + WATCH_MS;
 }
 
-/* Returns true if the process manager with the same code has handled events. Its start position is
- * stored as one event of the entity process/NAME, and does not count. */
+/* Returns true if `original`, a process manager with the same code as `consumer`, has handled
+ * events. The event of the entity process/NAME that only stores its start position does not
+ * count. */
 static bool start_has_handled(const struct ac_consumer *consumer, const struct ac_survey *original)
 {
 	const Troupe__Consumer__Registration *other =
@@ -150,7 +154,8 @@ static bool start_has_handled(const struct ac_consumer *consumer, const struct a
 	return handled;
 }
 
-/* Returns true if the worker with this name, label and code also runs the original. */
+/* Returns true if the worker with this name, label and code also runs `original`, the process
+ * manager that the new name may be a renaming of. */
 static bool start_is_beside(
 	const struct ac_survey *original, const char *name, const char *label, const char *code)
 {
@@ -165,8 +170,8 @@ static bool start_is_beside(
 	return false;
 }
 
-/* Decides whether a new name is a renamed process manager, by getting the status of each one with
- * the same code in turn. */
+/* Decides whether a newly registered process manager is an existing one under a new name. Fetches,
+ * one after the other, the status of each process manager that has the same code. */
 static void start_check_copy(struct ac_consumer *consumer, const struct ac_consumer_waiter *waiter)
 {
 	const Troupe__Consumers__Join *join = waiter->message;
@@ -197,8 +202,9 @@ static void start_check_copy(struct ac_consumer *consumer, const struct ac_consu
 	}
 }
 
-/* Starts a process manager that was suspected of being a rename, if its worker runs the old name
- * too. The worker may have joined under the old name after the first check. */
+/* Starts a process manager that was held back because it looked like a renamed one, if its worker
+ * runs the supposed old name too, which rules out a rename. The worker may have joined under that
+ * name after the first check. */
 static void start_review_copy(struct ac_consumer *consumer)
 {
 	struct ac_front *front = consumer->front;
@@ -253,8 +259,8 @@ bool ac_front_is_positioned(struct ac_consumer *consumer, struct ac_consumer_wai
 	if (!ac_survey_is_complete(ac_front_survey(consumer), ac_front_serial(waiter))) {
 		return false;
 	}
-	/* While the feature `runs` is off, an older coordinator may yet drive the process
-	 * manager. */
+	/* `fresh` means that the process manager has never run without the feature `runs`. While
+	 * that feature is off, a coordinator of an older version may still come to drive it. */
 	consumer->entry->fresh = front->survey->seq == 0 && !ac_front_is_gated(waiter->host);
 	if (front->survey->progress->n_offsets > 0) {
 		start_set_copy_of(consumer, "");
@@ -344,7 +350,8 @@ static bool start_after(struct ac_consumer *consumer, struct ac_consumer_waiter 
 	return refused;
 }
 
-/* The stages of a Start call for a process manager in a C module. */
+/* The stages of the call Start, which sets where a C module's process manager begins in the
+ * feed. */
 enum {
 	MODULE_FINDING,
 	MODULE_PLACING,
@@ -362,7 +369,8 @@ static void start_module_answered(void *owner, const struct ac_call *call)
 	ac_consumers_wake(waiter->host);
 }
 
-/* Sets waiter->starts to the shards that suspect the module's process manager to be a rename. */
+/* Sets waiter->starts to the shards that wait for a start position, because the module's process
+ * manager looks like an existing one under a new name (runs/renames.c). */
 static void start_module_find(struct ac_consumer_waiter *waiter, uint64_t offset)
 {
 	waiter->starts = RT_MUST(calloc(waiter->survey->shard_count, sizeof(*waiter->starts)));
@@ -376,7 +384,8 @@ static void start_module_find(struct ac_consumer_waiter *waiter, uint64_t offset
 	waiter->serial = 0;
 }
 
-/* Starts a module's process manager shard by shard. A retry after a failure does the rest. */
+/* Handles the call Start for a process manager in a C module, by setting its start position in one
+ * shard after the other. If the call fails halfway, a retry starts the remaining shards. */
 static bool start_module(struct ac_consumer_waiter *waiter, bool now)
 {
 	const Troupe__Consumers__Ask *ask = waiter->message;

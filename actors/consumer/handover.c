@@ -108,8 +108,9 @@ void ac_handover_run(struct ac_consumers *host)
 
 /* ---- in a home shard ---- */
 
-/* An entry that a restore or a recovery brought from another cluster is not waited for. The meta
- * group's instance does not serve such a subscription, so it would never mark it as moved. */
+/* A subscription's entry that a restore or a recovery brought from another cluster is not waited
+ * for. The consumer service on the meta group's leader does not serve such a subscription, so it
+ * would never set `at_home` in the entry. */
 bool ac_handover_awaits(struct ac_consumers *host, const Troupe__Consumer__Registration *entry)
 {
 	const uint64_t now_ms = ac_consumers_now_ms(host);
@@ -122,8 +123,9 @@ bool ac_handover_awaits(struct ac_consumers *host, const Troupe__Consumer__Regis
 	return now_ms < host->handover_ms + AWAIT_MS;
 }
 
-/* Completes a forwarded Report. After an error the call keeps waiting, and the home shard later
- * responds that the session has ended. */
+/* Completes a worker's Report that was forwarded to the meta group. After an error the worker's
+ * call keeps waiting, and this shard, the consumer's new home, later responds that the session has
+ * ended. */
 static void handover_relayed(void *owner, const struct ac_call *call)
 {
 	struct ac_consumer_waiter *waiter = owner;

@@ -19,7 +19,8 @@ struct list_home {
 	struct ac_list_job *job;
 	struct ac_request *request;
 	uint32_t shard, node;
-	Troupe__Consumers__Listing *listing; /* NULL unless the home has responded */
+	/* NULL until this shard, the home of some consumers, has responded */
+	Troupe__Consumers__Listing *listing;
 	char *error;
 };
 
@@ -27,7 +28,8 @@ struct list_item {
 	Troupe__Consumer__Registration *entry;
 	struct list_home *home;
 	Troupe__Consumers__Consumer unknown;
-	Troupe__Consumers__Outlet *outlet; /* owns the URL in `unknown`; may be NULL */
+	/* owns the URL string that the field `unknown` points to; may be NULL */
+	Troupe__Consumers__Outlet *outlet;
 };
 
 struct ac_list_job {

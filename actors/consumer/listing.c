@@ -17,7 +17,8 @@ static bool listing_stalls(
 	       ac_consumers_now_ms(consumer->host) - pending->since_ms >= AC_CONSUMER_STALL_MS;
 }
 
-/* Returns the event that has been stalled longest among the shards' first events, or NULL. */
+/* Looks at the first event of each shard's queue, and returns the one that has been stalled
+ * longest. Returns NULL if none is stalled. */
 static struct ac_queued_event *listing_stalled_event(const struct ac_consumer *consumer)
 {
 	struct ac_queued_event *oldest = NULL;
@@ -154,8 +155,9 @@ static char *listing_position(const struct ac_consumer *consumer, struct rt_aren
 	return text;
 }
 
-/* Returns a failing event that keeps the consumer from reaching `position`, which may be empty. If
- * there is none, returns the result of ac_consumer_stopped_at. */
+/* Returns a failing event at or before `position`, which keeps the consumer from reaching that
+ * position. If there is no such event, or `position` is "", returns the result of
+ * ac_consumer_stopped_at. */
 static const struct ac_queued_event *listing_stop_before(
 	const struct ac_consumer *consumer, const char *position)
 {

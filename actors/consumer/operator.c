@@ -1,5 +1,6 @@
 /* operator.c - the operators' commands for consumers: Pause, Resume, Remove, Skip, Continue and
- * Order. Stage 0 of each handler acts, and later stages wait for the outcome. */
+ * Order. A handler is called repeatedly: it acts while waiter->stage is 0, and in later stages
+ * waits for the outcome. */
 #include "actors/consumer/front.h"
 #include "actors/consumer/process/job.h"
 #include "actors/consumer/process/journal.h"
@@ -108,11 +109,12 @@ bool ac_consumer_remove(struct ac_consumer_waiter *waiter)
 
 /* ---- Skip and Continue ---- */
 
-/* The stages of Skip and Continue. */
+/* The stages of an operator's call to skip a process manager's event, or to continue its run. */
 enum {
 	STAGE_NEW,
-	STAGE_ENGINE,  /* waiting for the leader of the event's shard */
-	STAGE_STORING, /* the call must be stored, for process managers that no engine drives */
+	STAGE_ENGINE, /* waiting for the leader of the event's shard */
+	/* the operator's instruction must be stored, in case no run engine handles the event */
+	STAGE_STORING,
 	STAGE_LISTING
 };
 
@@ -146,8 +148,8 @@ static bool operator_place_of(const struct ac_consumer_waiter *waiter,
 	return true;
 }
 
-/* Parks the failing event at `place`, or the oldest if that is NULL. Returns false if none
- * fails. */
+/* Parks the failing event at `place` (a shard and offset), or the oldest failing event if `place`
+ * is NULL. Returns false if there is no such failing event. */
 static bool operator_park(struct ac_consumer *consumer, const struct pr_shard_offset *place)
 {
 	struct ac_queued_event *pending =
@@ -180,8 +182,8 @@ static bool operator_skip_in_projection(struct ac_consumer_waiter *waiter)
 		}
 		parked = has_missed || operator_park(consumer, named ? &place : NULL) || parked;
 	}
-	/* Skip the wait for causes only if no event was parked. Otherwise a skip for a failing
-	 * event would break the causal order in a rebuild or another database. */
+	/* Stop waiting for missing causes only if no event was parked above. Otherwise a Skip meant
+	 * for a failing event would also break causal order in a rebuild or another database. */
 	for (struct ac_consumer *consumer = named || parked ? NULL : operator_next(waiter, NULL);
 		consumer != NULL; consumer = operator_next(waiter, consumer)) {
 		parked = ac_waiting_skip(consumer) || parked;
@@ -209,14 +211,15 @@ static void operator_skipped(void *owner, const struct ac_call *call)
 		waiter->finished = ac_consumers_fail(
 			waiter->call, call->out.code, "%.*s", RT_BYTES_ARG(call->out.error));
 	} else if (consumer != NULL) {
-		/* Make the engines reload the registration, and with it the skips. */
+		/* Make the run engines reload the registration, and with it the events to skip. */
 		consumer->front->entry_hash = 0;
 	}
 	ac_consumers_wake(waiter->host);
 }
 
-/* Handles an engine's response to Skip or Continue. An engine refuses an event for which it has no
- * run. The call is then stored instead, as it is for a worker that reads the feed itself. */
+/* Handles an engine's response to an operator's Skip or Continue. An engine refuses the call if it
+ * has no run for the event. The instruction is then stored for later, as it also is for a worker
+ * that reads the feed itself and so has no engine. */
 static void operator_engine_answered(void *owner, const struct ac_call *call)
 {
 	struct ac_consumer_waiter *waiter = owner;
@@ -264,8 +267,9 @@ static bool operator_pass_on(
 	return !has_engines;
 }
 
-/* Stores a Skip in process/NAME. Checks the shard's checkpoint first, because that entity does not
- * know it. Returns false while the call has to wait. */
+/* Stores a Skip in the entity process/NAME. First checks that the process manager's checkpoint in
+ * the shard has not passed the event, because that entity does not know the checkpoint. Returns
+ * false while the call has to wait. */
 static bool operator_store_skip(struct ac_consumer_waiter *waiter, struct ac_consumer *consumer)
 {
 	Troupe__Process__Skip skip = TROUPE__PROCESS__SKIP__INIT;
@@ -303,7 +307,8 @@ bool ac_consumer_skip(struct ac_consumer_waiter *waiter)
 							  : waiter->finished;
 }
 
-/* A Continue that is being written to "$journal". The write may outlast the leadership. */
+/* An operator's command Continue that is being written to the entity type "$journal"
+ * (process/journal.h). The write may complete after this node has lost leadership. */
 struct operator_continuing {
 	struct ac_journal journal; /* must be first */
 	struct ac_consumers *host;
@@ -324,8 +329,9 @@ static void operator_continued(struct ac_journal *journal)
 	free(continuing);
 }
 
-/* Always stores the Continue in "$journal" too, because a worker that reads the feed itself may be
- * handling the event, and looks for it there. */
+/* Handles an operator's command Continue, which lets a run differ from its stored operations.
+ * Always stores it in the entity type "$journal" (process/journal.h) too, because an older worker
+ * that reads the feed itself may be handling the event, and looks for it there. */
 bool ac_consumer_continue(struct ac_consumer_waiter *waiter)
 {
 	struct ac_consumers *host = waiter->host;
@@ -348,7 +354,8 @@ bool ac_consumer_continue(struct ac_consumer_waiter *waiter)
 
 /* ---- Order: an operator's instruction to a projection ---- */
 
-/* A worker that can write is preferred, then the newest release, then the live tables. */
+/* Returns true if `session` is a better worker for an instruction than `best`. Prefers one that can
+ * write, then the newest release, then one that writes the live tables rather than a rebuild. */
 static bool operator_is_better(
 	const struct ac_consumer_session *session, const struct ac_consumer_session *best)
 {
@@ -440,7 +447,8 @@ bool ac_consumer_action(struct ac_consumer_waiter *waiter)
 	}
 	const Troupe__Consumers__Ask *ask = waiter->message;
 	struct ac_consumer_session *session = operator_choose(waiter);
-	/* Check the release as a whole: the node cannot see the parked events in the database. */
+	/* The node cannot see the parked events, which are in the worker's database. So before a
+	 * redrive it checks whether the worker's release could misread any event at all. */
 	const char *type =
 		session != NULL && strcmp(ask->verb, "redrive") == 0
 			? ac_readers_outdated_type(&session->readers, session->consumer->entry)
@@ -473,7 +481,8 @@ void ac_consumer_action_end(
 	if (result != NULL && result->status == TROUPE__CONSUMERS__STATUS__STATUS_DONE) {
 		Troupe__Consumers__Listing listing = TROUPE__CONSUMERS__LISTING__INIT;
 		listing.reply = result->reply;
-		/* Force a delivery, whose result has the new count of parked events. */
+		/* Force a delivery to the worker, because its result updates the count of parked
+		 * events. */
 		session->verify = true;
 		ac_reply_message(waiter->call, &listing.base);
 		waiter->finished = true;

@@ -75,8 +75,10 @@ static void projection_position_free(struct projection_position position)
 	free(position.marks);
 }
 
-/* Empty tables start afresh, so earlier sweeps do not affect them. Tables that are already filled
- * when first registered may have missed any sweep, so they get the earliest creation time. */
+/* Records which sweeps may have removed events that the projection's tables have not seen. An empty
+ * `position` means empty tables, which start afresh, so earlier sweeps do not matter. Tables that
+ * are already filled when first registered may have missed the events of any sweep, so they get the
+ * earliest possible creation time. */
 static void projection_note_beginning(struct ac_consumer *consumer, const char *position)
 {
 	if (position[0] == '\0' && ac_consumer_is_listed(consumer)) {
@@ -194,8 +196,9 @@ static void projection_count_failure(struct ac_consumer *consumer, struct ac_que
 			  rt_backoff_ms(pending->failures - 1, RETRY_MS, RETRY_MAX_MS);
 }
 
-/* Returns true if the session may get the record that begins with `first`. An event that it would
- * misread stops the projection, and is not parked because another release can read it. */
+/* Returns true if the worker's session may get the record that begins with `first`. An event that
+ * the worker's release would misread stops the projection. The event is not parked, because another
+ * release can read it. */
 static bool projection_admits(struct ac_consumer_session *session, struct ac_queued_event *first)
 {
 	const struct ac_consumer_shard *ceiling = session->consumer->projection.ceiling;
@@ -464,7 +467,8 @@ static void projection_stale(struct ac_consumer_session *session, const char *po
 	uint32_t count = ac_consumer_shard_count(consumer);
 	struct projection_position found = projection_position_new(count, position);
 	bool differs = !found.valid;
-	/* An outlet's position in Kafka may predate a restore. Only a feed read can detect that. */
+	/* An outlet's position in Kafka may predate a restore, which only a feed read detects. So
+	 * an outlet never counts as ahead. */
 	bool ahead =
 		found.valid && !consumer->projection.starting && !ac_consumer_is_outlet(consumer);
 	for (uint32_t i = 0; found.valid && i < count; i++) {
@@ -489,8 +493,8 @@ static void projection_stale(struct ac_consumer_session *session, const char *po
 	ac_subscription_note_position(consumer, true);
 }
 
-/* Moves the session to the front of the list, so that the outlet stays on the node that has reached
- * its destination. */
+/* Moves an outlet's session to the front of the list, so that the outlet keeps running on this
+ * session's node, which has proved that it can reach the destination. */
 static void projection_keep_owner(struct ac_consumer_session *session)
 {
 	struct ac_consumer *consumer = session->consumer;
@@ -540,7 +544,8 @@ static void projection_result(
 		return;
 	}
 	if (session->voided) {
-		/* Ignore the result: the next delivery finds out the database's position. */
+		/* The projection was rewound during this delivery, so ignore the result. The next
+		 * delivery finds out the database's position. */
 	} else if (result->status == TROUPE__CONSUMERS__STATUS__STATUS_DONE) {
 		projection_committed(session, result);
 	} else if (session->provisional) {

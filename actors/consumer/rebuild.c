@@ -27,7 +27,8 @@ void ac_rebuild_reset(struct ac_consumer *consumer)
 
 const struct ac_consumer_shard *ac_rebuild_ceiling(const struct ac_consumer *live)
 {
-	/* A start position is stored for all shards at once, so a rebuild must not hold it back. */
+	/* The live tables store their start position for all shards at once, so a rebuild must not
+	 * limit their offsets until they have done so. */
 	if (live->projection.starting) {
 		return NULL;
 	}
@@ -42,7 +43,8 @@ const struct ac_consumer_shard *ac_rebuild_ceiling(const struct ac_consumer *liv
 	return NULL;
 }
 
-/* Returns true when a round has ended: the rebuild has reached what was the end of the feed. */
+/* Returns true once the rebuild has caught up with its goal: the end of the feed at the time when
+ * this catch-up pass began. */
 static bool rebuild_chase(struct ac_consumer *consumer, uint64_t now)
 {
 	uint32_t count = ac_consumer_shard_count(consumer);

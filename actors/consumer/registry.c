@@ -18,7 +18,8 @@
 #define KEY_MAX  320u
 #define RETRY_MS 100u
 
-/* The registry entries that this instance serves, with the hashes of their rows. */
+/* The registry entries of the consumers that this shard's instance of the consumer service serves,
+ * with the hashes of their rows. */
 struct registry_own {
 	Troupe__Consumer__Registration **entries;
 	uint64_t *hashes;
@@ -60,7 +61,8 @@ static void registry_forget_others(struct ac_consumers *host)
 	host->registry.other_count = 0;
 }
 
-/* Stores the entries of other home shards in `host`, and returns this instance's own entries. */
+/* Splits the registry's entries. Returns those of the consumers that this instance of the service
+ * serves, and stores in `host` those that other shards' leaders serve. */
 static struct registry_own registry_split(
 	struct ac_consumers *host, const Troupe__Consumer__Table *table)
 {
@@ -86,7 +88,8 @@ static struct registry_own registry_split(
 	return own;
 }
 
-/* Creates the consumers, and takes their entries out of `own`. */
+/* Creates a consumer for each registry entry in `own`. The consumers take ownership of the entries,
+ * which leaves `own` empty. */
 static void registry_load(struct ac_consumers *host, struct registry_own *own)
 {
 	for (size_t i = 0; i < own->count; i++) {
@@ -191,9 +194,10 @@ static void registry_read(struct ac_consumers *host)
 		registry_was_read, host);
 }
 
-/* A call also triggers a read of the registry if its `expected` is above the sequence number last
- * read here. A List of all consumers sets `expected` to the number that it has seen, and every node
- * lists once a second. So this instance notices another writer within a second, without polling. */
+/* A call also triggers a read of the registry if its `expected` is above the registry's sequence
+ * number as last read here. Every node sends a List of all consumers once a second, with `expected`
+ * set to the number that it has seen. So a write by another instance of this service is noticed
+ * within a second, without polling. */
 bool ac_claims_are_current(const struct ac_consumer_waiter *waiter, bool fresh)
 {
 	struct ac_consumers *host = waiter->host;
@@ -278,7 +282,8 @@ static void registry_save(struct ac_consumer *consumer)
 	rt_bytes_free(value);
 }
 
-/* Returns the oldest unsaved consumer, so a removal is saved before a new entry with its key. */
+/* Returns the oldest consumer with unsaved changes. Saving the oldest first ensures that a
+ * consumer's removal is stored before a new consumer with the same key. */
 static struct ac_consumer *registry_first_dirty(const struct ac_consumers *host)
 {
 	struct ac_consumer *consumer = TAILQ_FIRST(&host->consumers);

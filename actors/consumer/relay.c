@@ -6,7 +6,8 @@
 #include "proto/buffer_fields.h"
 #include "proto/validate.h"
 
-#define LEASE_MS   3000u /* lease with the engines; the worker's own lease may last an hour */
+/* lease of the relay's sessions with the run engines; the worker's own lease may last an hour */
+#define LEASE_MS   3000u
 #define POLL_MS    1000u
 #define CALL_MS    2000u
 #define OPEN_MS    1000u /* how long a Join waits for a shard without a leader */
@@ -38,7 +39,7 @@ static void relay_call(const struct ac_relay *relay, struct ac_request **slot, u
 	in.kind = TROUPE__KIND__KIND_QUERY;
 	in.by = relay->session->by;
 	if (!rt_bytes_is(in.name, "Send")) {
-		/* In a Send, `position` lists denied operations, not the token's permissions. */
+		/* Not for a Send, which uses `position` to list denied operations instead. */
 		in.position = relay->session->selection.permissions;
 	}
 	ac_engine_call(&port, slot, shard, in, done, owner);

@@ -27,27 +27,35 @@ struct ac_relay_link {
 	struct ac_relay *relay;
 	uint64_t session;
 	struct ac_request *poll, *send;
-	uint64_t received, number; /* sequence numbers of the last Work and the last Send */
+	/* Sequence numbers of the last Work message from the engine, and of the last Send message
+	 * to it (runs.proto). */
+	uint64_t received, number;
 	uint64_t poll_ms, send_ms; /* earliest times for the next Poll and the next Send */
 	uint32_t target;           /* the shard that the link's calls are sent to */
-	/* Packed Send.messages items. The first `sending` bytes go into the current Send. */
+	/* The messages that wait to go to the run engine, packed as items of Send.messages. The
+	 * first `sending` bytes belong to the current Send call. */
 	struct pr_buffer outbox;
 	size_t sending;
 	/* relay->changes numbers the updates for the engines. `sent` is the last update in the
 	 * current Send, and `confirmed` is the last one that this engine has acknowledged. */
 	uint64_t sent, confirmed;
-	uint64_t needed;  /* the value of relay->changes that this engine must acknowledge */
+	/* The number (see relay->changes) of the newest update that this engine must
+	 * acknowledge. */
+	uint64_t needed;
 	bool unconfirmed; /* the current Send must be retried until it succeeds */
 	bool leaves;      /* the current Send ends the session with the engine */
 };
 
 struct ac_relay_shard {
 	struct ac_relay *relay;
-	struct ac_relay_link *link; /* NULL if no link has the shard */
+	/* the session with the engine that serves this shard, or NULL */
+	struct ac_relay_link *link;
 	struct ac_request *open;
 	uint64_t open_ms; /* earliest time for the next Open call */
 	uint64_t moves;   /* relay->moves when the Open call was sent */
-	bool tried;       /* an Open call has failed, or an engine has served the shard */
+	/* The first attempt to open the shard is over: an Open call has failed, or an engine has
+	 * served the shard. */
+	bool tried;
 };
 
 #define AC_RELAY_ENDED 16u
@@ -55,15 +63,20 @@ struct ac_relay_shard {
 struct ac_relay {
 	struct ac_consumer_session *session;
 	struct ac_relay_deliveries *deliveries;
-	struct ac_call *join; /* the worker's Join, which waits until each shard was tried once */
+	/* the worker's Join call, whose response waits until an Open call was tried for every
+	 * shard */
+	struct ac_call *join;
 	struct rt_bytes packed_join;
 	LIST_HEAD(, ac_relay_link) links;
 	uint64_t ended[AC_RELAY_ENDED]; /* ring buffer of the ids of the last freed links */
 	uint32_t ended_count;
-	uint64_t changes;  /* counts the updates that must be sent to the engines */
-	uint64_t moves;    /* counts the changes of which shards an engine serves */
-	bool leaving;      /* session->leaving, as sent or being sent to the engines */
-	bool leave;        /* end the session with each engine, along with the last message */
+	uint64_t changes; /* counts the updates that must be sent to the engines */
+	uint64_t moves;   /* counts how often the assignment of shards to engines has changed */
+	/* the engines were told, or are being told, that the worker is shutting down */
+	bool leaving;
+	/* the worker ends its session, so the last message to each run engine also ends the relay's
+	 * session there */
+	bool leave;
 	bool unregistered; /* an engine does not know the process manager or the release */
 	struct ac_relay_shard shards[];
 };
@@ -79,7 +92,8 @@ void ac_relay_run(struct ac_consumer_session *session);
  * shutdown (session->leaving) or, with `leave`, ends its session now. Returns the number to pass to
  * ac_relay_has_told. */
 uint64_t ac_relay_reported(struct ac_consumer_session *session, bool leave);
-/* Returns true if the engines have acknowledged all updates up to number `changes`. */
+/* Returns true if the engines have acknowledged the updates about this worker up to number
+ * `changes`, a value that ac_relay_reported has returned. */
 bool ac_relay_has_told(const struct ac_consumer_session *session, uint64_t changes);
 /* Queues a ToNode message for the engine. `message` is packed without the field `run`. */
 void ac_relay_send(struct ac_relay_link *link, uint64_t run, struct rt_bytes message);

@@ -20,8 +20,10 @@
 #define BUCKETS      512u
 #define FLIGHT_MAX   2048u /* most deliveries at the worker; ticket % FLIGHT_MAX indexes `flight` */
 #define FLIGHT_BYTES (8u << 20)
-#define KEPT_BYTES   (16u << 20) /* limit on the operations that are kept for resending */
-#define OUTBOX_BYTES (1u << 20)  /* a link with a larger outbox accepts no more operations */
+/* limit on the messages of runs' operations that are kept for resending to an engine */
+#define KEPT_BYTES   (16u << 20)
+/* a link to a run engine accepts no more operations while it has more unsent bytes than this */
+#define OUTBOX_BYTES (1u << 20)
 #define RESULT_MAX   (128u * 1024u)
 /* The longest that a Step or Record call waits for an engine before it gets BUSY. The wait also
  * delays the responses to the other calls in the worker's batch. */
@@ -52,8 +54,10 @@ struct op {
 	bool is_command;
 	bool recording; /* `call` is a Record */
 	uint64_t name_hash;
-	struct rt_bytes message; /* the packed ToNode, without `run`; empty if it was not kept */
-	uint32_t attempt;        /* the attempt that the engine last started; 0 if none */
+	/* the operation's packed ToNode message, without its field `run`; empty if not kept for
+	 * resending */
+	struct rt_bytes message;
+	uint32_t attempt; /* the attempt that the engine last started; 0 if none */
 	uint32_t key_size;
 	char key[KEY_MAX + 1];
 	struct rt_bytes result; /* the recorded result, once the engine has sent it */
@@ -61,10 +65,12 @@ struct op {
 
 struct delivery {
 	LIST_ENTRY(delivery) by_trigger;
-	LIST_ENTRY(delivery) by_run;    /* listed only while `link` is set */
+	LIST_ENTRY(delivery) by_run;    /* in a `by_run` hash bucket only while `link` is set */
 	TAILQ_ENTRY(delivery) in_ready; /* listed only while `ready` is set */
 	struct ac_relay *relay;
-	struct ac_relay_link *link; /* NULL if its engine lost the shard, or `refusal` is set */
+	/* The link to the engine that drives the run. NULL if that engine no longer leads the
+	 * shard, or if `refusal` is set. */
+	struct ac_relay_link *link;
 	uint64_t run;
 	uint64_t ticket; /* 0 until the delivery is sent to the worker */
 	bool ready;      /* queued for sending to the worker */
@@ -73,9 +79,11 @@ struct delivery {
 	struct rt_bytes events; /* freed once sent to the worker */
 	size_t size;
 	char *refusal; /* if set, the run is gone, and every call is refused with this text */
-	struct delivery *retry; /* the event's next run, which waits for this delivery's result */
-	uint64_t detached_ms;   /* when a new leader of the shard was first seen; else 0 */
-	uint64_t early_ms;      /* when a command began to wait for lower numbers; else 0 */
+	/* a newer delivery of the same event, which waits for this delivery's result */
+	struct delivery *retry;
+	uint64_t detached_ms; /* when a new leader of the shard was first seen; else 0 */
+	/* when a command began to wait for the run's commands with lower numbers; else 0 */
+	uint64_t early_ms;
 	struct op **ops;
 	uint32_t op_count, op_cap;
 	uint32_t next_command; /* the highest command number so far, plus 1 */
@@ -414,7 +422,8 @@ void ac_relay_take(struct ac_relay_link *link, const Troupe__Runs__ToWorker *mes
 		relay_start(link, message);
 	} else if (delivery == NULL ||
 		   message->kind == TROUPE__RUNS__TO_WORKER_KIND__TO_WORKER_FORGET) {
-		/* Nothing to do: the worker runs step attempts only within a delivery. */
+		/* Nothing to do: the delivery is gone, or the message is FORGET. An older worker
+		 * needs no FORGET, because its step attempts end with their delivery. */
 	} else if (message->kind != TROUPE__RUNS__TO_WORKER_KIND__TO_WORKER_EVICT) {
 		if (message->op < delivery->op_count) {
 			delivery_take_news(delivery, message);
@@ -500,8 +509,8 @@ void ac_relay_result(struct ac_consumer_session *session, const Troupe__Consumer
 
 /* ---- Step and Record ---- */
 
-/* Returns the ticket's delivery if its run can accept messages now. Otherwise fails the call, and
- * returns NULL. */
+/* Returns the delivery that `ticket` identifies, if messages can be relayed to its run's engine
+ * now. Otherwise fails the call, and returns NULL. */
 static struct delivery *delivery_of_call(
 	const struct ac_relay *relay, uint64_t ticket, uint32_t number, struct ac_call *call)
 {
@@ -637,7 +646,8 @@ void ac_relay_step(struct ac_consumer_session *session, struct ac_consumer_waite
 	}
 }
 
-/* After a leader change, the new run may not have started an attempt of the step yet. The Record
+/* Passes the result of a step, from a worker's Record call, to the run engine. After a leader
+ * change, the run on the new leader may not have started an attempt of the step yet. The Record
  * call then times out, and the worker retries it. */
 void ac_relay_record(struct ac_consumer_session *session, struct ac_consumer_waiter *waiter)
 {

@@ -76,8 +76,9 @@ static bool scope_includes(
 	return includes;
 }
 
-/* Returns true if the Join's scope must be checked. It need not be for an outlet, which gets all
- * events, or for a worker that cannot write and so never moves the position. */
+/* Returns true if the joining worker's scope (the entities that its token may read) must be
+ * checked. The check is not needed for an outlet, which gets all events, or for a worker that
+ * cannot write to its database, and so never moves the position. */
 static bool scope_applies(const struct ac_consumer *consumer, const Troupe__Consumers__Join *join)
 {
 	return consumer->entry->projection && !ac_consumer_is_outlet(consumer) &&
@@ -103,8 +104,9 @@ void ac_scope_note(struct ac_consumer *consumer, const Troupe__Consumers__Join *
 	permissions = permissions.size > 0 ? permissions : rt_bytes_str(EVERYTHING);
 	snprintf(hash, sizeof(hash), "#%016" PRIx64, rt_hash(permissions.data, permissions.size));
 	if (known.size == 0) {
-		/* The registry's quota check did not count the permissions' text. Store only its
-		 * hash if the text would take capacity from other tokens. */
+		/* The consumer registry's quota check did not count the permissions' text. Store
+		 * only its hash if the text would use up space that other tokens are entitled
+		 * to. */
 		permissions = ac_claims_fits(consumer) ? permissions : rt_bytes_str(hash);
 		ac_consumers_set_field(&entry->scope, permissions);
 		consumer->dirty = true;

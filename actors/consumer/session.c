@@ -77,8 +77,9 @@ void ac_consumer_session_end(struct ac_consumer_session *session, const char *wh
 	free(session);
 }
 
-/* Returns the caller's session with this id, or NULL. Searches all consumers, because a process
- * manager and the table sets of a projection can share one name. */
+/* Returns the caller's session with this id, or NULL. Searches all consumers, because several can
+ * have the same name: a process manager, and a projection in each of its databases and
+ * generations. */
 static struct ac_consumer_session *session_lookup(
 	const struct ac_consumer_waiter *waiter, uint64_t id)
 {
@@ -357,8 +358,9 @@ bool ac_consumer_join(struct ac_consumer_waiter *waiter)
 	if (consumer->dirty || waiter->host->saving == consumer) {
 		return false;
 	}
-	/* The meta group's instance has no sessions of process managers. It gives this call up when
-	 * the feature `runs` is on (handover.c), and the retry goes to the home shard. */
+	/* The consumer service on the meta group's leader opens no sessions for process managers,
+	 * so the Join waits. Once the feature `runs` is on, the Join is rejected (handover.c), and
+	 * its retry goes to the home shard, which the consumer's name hashes to. */
 	if (consumer->front != NULL && !ac_consumers_is_home(waiter->host)) {
 		return ac_consumers_now_ms(waiter->host) >= waiter->began_ms + GATE_MS &&
 		       ac_consumers_fail(call, TROUPE__CODE__CODE_UNAVAILABLE,
@@ -394,8 +396,9 @@ static struct ac_consumer_session *session_preferred(const struct ac_consumer *c
 	return best;
 }
 
-/* Drains the events in flight before the stream is reopened for other types, and ends the sessions
- * that take too long. Returns true when no event is in flight. */
+/* Waits for the events in flight to finish, before the feed is read for a different set of
+ * aggregate types. Ends the sessions that take too long. Returns true when no event is in
+ * flight. */
 static bool session_drain(struct ac_consumer *consumer)
 {
 	uint64_t now = ac_consumers_now_ms(consumer->host);

@@ -1,14 +1,17 @@
-/* settle.c - implements the two verbs of the List call that sweeps and erasures use
- * (consumers.proto). "current" waits for subscriptions to catch up, and "reread" drops the events
- * that were read ahead. */
+/* settle.c - implements two variants (verbs) of the consumer service's List call, which sweeps and
+ * erasures use (consumers.proto). "current" waits for subscriptions to catch up. "reread" drops the
+ * events that were read ahead for consumers, since they may hold erased values. */
 #include "actors/consumer/consumers_core.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/clock_skip.h"
 
-#define SETTLE_MS 1500u /* must be less than the time that list_all.c waits for a home shard */
+/* must be less than the time that list_all.c waits for the shard that manages a consumer (its home
+ * shard) */
+#define SETTLE_MS 1500u
 
-/* Flags the events that were read ahead as outdated. Also cancels the read in flight, whose
- * response may contain erased values too. */
+/* Flags the events that the consumer has read ahead as outdated, because they may contain values
+ * that were erased since. Also cancels the feed read in flight, whose response may contain such
+ * values too. */
 static void settle_outdate(struct ac_consumer *consumer)
 {
 	struct ac_stream *stream = &consumer->stream;

@@ -277,7 +277,8 @@ static void stream_read(struct ac_consumer *consumer)
 		}
 	}
 	request.marked = true;
-	/* since_ms detects events that a sweep removed unread. Sweeps always wait for outlets. */
+	/* With since_ms, the feed reports events that a sweep removed before they were read.
+	 * Outlets do not need it, because sweeps always wait for them. */
 	if (!ac_consumer_is_outlet(consumer)) {
 		const Troupe__Consumer__Registration *entry = consumer->entry;
 		request.since_ms = entry->since_ms != 0 ? entry->since_ms : entry->created_ms + 1;
@@ -297,8 +298,8 @@ static void stream_read(struct ac_consumer *consumer)
 	free(offsets);
 }
 
-/* Returns true if some shard has capacity and is not part of the read in flight, if there is
- * one. */
+/* Returns true if some shard's queue has capacity for more events, and no read in flight covers
+ * that shard. */
 static bool stream_misses_a_shard(const struct ac_consumer *consumer)
 {
 	for (uint32_t i = 0; i < ac_consumer_shard_count(consumer); i++) {

@@ -185,8 +185,8 @@ void ac_survey_run(struct ac_survey *survey)
 			survey_ask(survey, i);
 		}
 	}
-	/* Query the remaining shards directly. The shard whose response used to cover them (`via`)
-	 * has failed, or has a new leader. */
+	/* Query the remaining shards directly. One response covers all shards of a thread, but the
+	 * shard that was queried on their behalf (`via`) has failed, or has a new leader. */
 	for (uint32_t i = 0; asks_shards && i < survey->shard_count; i++) {
 		if (survey_is_due(&survey->shards[i]) &&
 			survey->shards[survey->shards[i].via].request == NULL) {
@@ -234,8 +234,9 @@ uint64_t ac_survey_checkpoint(const struct ac_survey *survey, uint32_t shard)
 }
 
 /* Returns true for a worker that a node relays to the run engines, if the worker's session or that
- * node is gone. An engine keeps listing such a worker until its lease expires. Only a consumer's
- * survey of its own name can tell, because only that consumer has the sessions. */
+ * node is gone. An engine keeps listing such a worker until its lease expires. Only the worker's
+ * own consumer has the sessions, so this returns false unless that consumer owns the survey (the
+ * collection of the engines' statuses). */
 static bool survey_is_orphan(
 	const struct ac_survey *survey, const Troupe__Runs__WorkerStatus *worker)
 {

@@ -22,10 +22,15 @@ struct ac_survey_source {
 	uint64_t failing_ms;   /* when calls began to fail; 0 if the last one succeeded */
 	uint64_t retry_ms;
 
-	/* the shard whose last response also reported on this shard */
+	/* One Status response covers all shards of a thread. This is the shard whose last response
+	 * covered this shard. */
 	uint32_t via;
-	Troupe__Runs__Status *status; /* NULL unless `via` is this shard */
-	uint64_t reached, checkpoint; /* these four fields are from the last ShardStatus */
+	/* The last response, which covers all shards of a thread. NULL unless `via` is this
+	 * shard. */
+	Troupe__Runs__Status *status;
+	/* These two offsets and the next two flags are copied from the shard's last ShardStatus
+	 * message; proto/runs.proto explains them. */
+	uint64_t reached, checkpoint;
 	bool handled, needs_start;
 };
 
@@ -33,16 +38,18 @@ struct ac_survey {
 	struct ac_consumers *host;
 	struct ac_consumer *owner; /* woken after each response; if NULL, the host is woken */
 	char name[PR_ID_MAX + 1];
-	uint64_t wanted; /* the highest serial number that a caller waits for */
-	/* A run engine that last responded before this serial number is told to reload the registry
-	 * of consumers. */
+	/* the highest serial number (ac_survey_serial) for which a caller awaits responses */
+	uint64_t wanted;
+	/* A run engine whose last response is older than this serial number (ac_survey_serial) is
+	 * told to reload the registry of consumers. */
 	uint64_t reload;
 	bool stored_only; /* query only process/NAME: the name is not registered yet */
 	char *error;      /* the last error from a shard */
 
 	struct ac_survey_source stored;
 	Troupe__Process__Progress *progress; /* the state of process/NAME; NULL until read */
-	uint64_t seq;                        /* sequence number of process/NAME; 0 if none */
+	/* Sequence number of the entity process/NAME; 0 if it has no events. */
+	uint64_t seq;
 
 	uint32_t shard_count;
 	struct ac_survey_source shards[];
@@ -62,12 +69,15 @@ static inline uint64_t ac_survey_serial(struct ac_consumers *host)
 void ac_survey_run(struct ac_survey *survey);
 /* Returns true if all sources have responded since `serial`. Otherwise queries the others. */
 bool ac_survey_is_complete(struct ac_survey *survey, uint64_t serial);
-/* Like ac_survey_is_complete, but does not wait for sources whose last call has failed. */
+/* Like ac_survey_is_complete, but does not wait for a source, such as a run engine, whose last call
+ * has failed. */
 bool ac_survey_is_current(struct ac_survey *survey, uint64_t serial);
 
-/* Returns the offset that process/NAME stores for the shard. */
+/* Returns the process manager's checkpoint offset in the shard, as stored in the entity
+ * process/NAME. */
 uint64_t ac_survey_stored(const struct ac_survey *survey, uint32_t shard);
-/* Returns ac_survey_stored or the shard's own checkpoint, whichever is higher. */
+/* Returns a process manager's progress in the shard: the result of ac_survey_stored or the
+ * checkpoint that the shard has reported, whichever is higher. */
 uint64_t ac_survey_checkpoint(const struct ac_survey *survey, uint32_t shard);
 
 /* Iterates over the workers of all engines, so a worker may appear several times. Start with a

@@ -2,10 +2,10 @@
  * wait.c - the Wait call, which waits until a process manager has handled the events at given
  * offsets.
  *
- * The run engines know this (front_calls.c). For the built-in process managers, and for workers
- * that read the feed themselves, the saved checkpoint is polled. That checkpoint does not move for
- * a record that the process manager does not follow, so for a process manager in the nodes the
- * record is examined first.
+ * If the run engines drive the process manager, they are asked (front_calls.c). For the built-in
+ * process managers, and for workers that read the feed themselves, the saved checkpoint is polled.
+ * That checkpoint does not advance for a record that the process manager does not follow. So if the
+ * process manager runs in the nodes, the wait first checks whether it follows the record.
  */
 #include <troupe/process.h>
 

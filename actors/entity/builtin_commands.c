@@ -91,7 +91,8 @@ static void copy_handle(struct ac_entity *entity, struct ac_call *call)
 		}
 		return;
 	}
-	entity->reload = entity->reload || evolves; /* The state may be ahead of the log. */
+	/* The failed copy may have applied events to the state that are not in the log. */
+	entity->reload = entity->reload || evolves;
 	ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST, "%s", info.text);
 	ac_answer(entity->shard->host, call);
 	if (evolves) {

@@ -12,8 +12,9 @@
 #include "runtime/base/assert.h"
 #include "runtime/base/instant.h"
 
-/* A timer's command is not a carry (carry.h), even with the same `by`: earlier releases let a carry
- * set timers, which inherited its `by`. */
+/* Recognizes a carry command (carry.h) by its sender, `by`. A timer's command is never a carry,
+ * even with that sender: earlier Troupe versions let a carry set timers, which inherited its
+ * `by`. */
 bool ac_carry_is_command(const struct ac_call *call)
 {
 	return call->in.by.size > 0 && rt_bytes_is(call->in.by, AC_RETENTION_BY) &&
@@ -82,8 +83,9 @@ static bool carry_has_word(const char *key, const char *word)
 	return false;
 }
 
-/* Returns true if the field only describes the last event. The key is checked too, because a wrong
- * command may well set `status` to "Closed", or raise `count` to the sequence number. */
+/* Returns true if this field of the state only describes the last event: its time, name or sequence
+ * number. For the last two the key must suggest that too, because a command that is no valid carry
+ * may well set `status` to the event's name, "Closed", or raise `count` to the sequence number. */
 static bool carry_notes_event(const char *key, const json_t *value, struct ac_carry_event last)
 {
 	const bool is_about_events = carry_has_word(key, "event");

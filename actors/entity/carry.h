@@ -13,19 +13,22 @@
 
 bool ac_carry_is_command(const struct ac_call *call);
 
-/* The next two functions check what a carry command has decided. They return true, with the call
- * failed, if the decision must not be stored. */
+/* The next two functions check the decision of a carry command, which must only restate the
+ * entity's state in events. They return true, with the call failed, if the decision does more than
+ * that and so must not be stored. */
 bool ac_carry_has_more_than_events(struct ac_call *call, bool deletes, bool has_plans);
 struct ac_carry_event { /* the command's last event */
 	struct rt_bytes name;
 	uint64_t seq, time_ms;
 };
-/* `before` and `after` are JSON. An empty state could not be read, and is not compared. */
+/* `before` and `after` are the entity's state as JSON, before and after the carry command. If
+ * either is empty, that state could not be read, and nothing is compared. */
 bool ac_carry_changes_state(struct ac_call *call, struct rt_bytes before, struct rt_bytes after,
 	struct ac_carry_event last);
 
-/* Returns the state of an entity that runs in the node, as JSON in the host's arena. The result is
- * empty if the state is not to be compared. */
+/* Returns the state of an entity that runs in the node, as JSON in the host's arena, for checking
+ * that a carry command leaves the state unchanged. The result is empty if that check is to be
+ * skipped. */
 struct rt_bytes ac_carry_save(struct ac_entity *entity, const struct ac_call *call);
 
 #endif

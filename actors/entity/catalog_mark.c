@@ -7,8 +7,10 @@
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 
-/* A row's key is this prefix with its NUL, then the shard as a u16. Its value is a u64. The row of
- * the shard's last fence has one more byte in its key. */
+/* The key of the metadata row with a shard's catalog mark is this prefix with its NUL, then the
+ * shard as a u16. Its value is a u64. A second row, with 'f' appended to the key, has the mark of
+ * the shard's last fence: the record that stops a built-in example from writing
+ * (example_names.h). */
 static const char prefix[] = "catalog-mark";
 #define KEY_BYTES (sizeof(prefix) + 3u)
 
@@ -58,7 +60,8 @@ uint64_t ac_catalog_mark_next(const struct ac_shard *shard)
 {
 	uint64_t count = ac_catalog_count(shard->host->codec.registry);
 	bool is_new = shard->catalog_term != shard->term || count != shard->catalog_need.entries;
-	/* A node whose copy of the catalog is behind must not lower the catalog mark. */
+	/* The catalog mark is the number of catalog entries that the shard's leader knew. A leader
+	 * whose copy of the catalog is shorter must not write a lower mark. */
 	return is_new && ac_catalog_mark_is_reached(shard) ? count : 0;
 }
 
@@ -87,8 +90,8 @@ bool ac_catalog_mark_is_reached(const struct ac_shard *shard)
 }
 
 /* Appends a fence: a record that stops a built-in example from serving a type name that a worker is
- * taking over (example_names.h). A late fence of one takeover must not lower the catalog mark that
- * another takeover's fence has set. */
+ * taking over (example_names.h). `mark` is how many catalog entries a node must know from then on.
+ * A late fence of one takeover must not lower the number that another takeover's fence has set. */
 static bool catalog_mark_append_fence(struct ac_shard *shard, uint64_t mark)
 {
 	const uint64_t last = shard->catalog_need.entries;

@@ -15,11 +15,14 @@
 
 #include "actors/entity/shard.h"
 
-/* Reads the shard's stored catalog mark at startup. Call it after the catalog has been loaded. */
+/* Reads the shard's stored catalog mark (the catalog length that a leader last wrote into the log)
+ * at startup. Call it after the catalog has been loaded. */
 RT_NODISCARD rt_err ac_catalog_mark_load(struct ac_shard *shard, struct rt_errinfo *info);
-/* Returns the catalog mark for the next record of a worker's entity, or 0 if it needs none. */
+/* Returns the catalog mark (the length of this node's copy of the catalog) to write into the next
+ * record of a worker's entity, or 0 if the record needs no mark. */
 uint64_t ac_catalog_mark_next(const struct ac_shard *shard);
-/* Adds the record's catalog mark, if any, to the write batch. Can fail with RT_E_NOMEM. */
+/* If the record has a catalog mark (the catalog length that its readers need), adds a metadata row
+ * with that mark to the round. Can fail with RT_E_NOMEM. */
 RT_NODISCARD rt_err ac_catalog_mark_note(
 	struct ac_shard *shard, struct ps_round *round, const struct ps_record *record);
 /* Returns true if this node knows every release that has written to its replica of the shard. */

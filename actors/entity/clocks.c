@@ -2,10 +2,12 @@
 #include "actors/entity/clocks.h"
 
 #define CLOSE_MS  500 /* clocks that are this close agree */
-/* This node's clock may seem this far ahead, since no peer's frame is in flight for longer. */
+/* This node's clock counts as ahead only if it leads its peers' by more than this. A peer's time is
+ * already old when it arrives, but no frame is in flight for longer than this. */
 #define AHEAD_MS  30000
 #define APART_MS  60000 /* clocks further apart do not confirm each other */
-#define WINDOW_MS 900u  /* a reading is used for one to two such windows */
+/* a reading of a peer's clock is used for between one and two times this long */
+#define WINDOW_MS 900u
 #define EXPECT_MS 2000u
 #define FORGET_MS 600000u
 
@@ -72,10 +74,11 @@ static int64_t clocks_nth(const struct ac_clocks *clocks, uint32_t index, int64_
 									 : own_ms;
 }
 
-/* If no other clock is close to the median clock, returns the time by the next clock ahead of it,
- * and otherwise 0. Such a median may be wrong: after a suspend, old readings are behind, and can
- * make a wrong clock the median. With an even number of clocks the result is 0, because earliest_ms
- * and latest_ms already span the two middle clocks. */
+/* If no other clock is close to the median clock, returns the time on the nearest clock that is
+ * ahead of the median, and otherwise 0. Such an isolated median may be wrong: after this machine
+ * was suspended, its old readings of the peers' clocks are behind, and can make a wrong clock the
+ * median. With an even number of clocks the result is 0, because earliest_ms and latest_ms already
+ * span the two middle clocks. */
 static uint64_t clocks_rival_ms(const struct ac_clocks *clocks, int64_t own_ms, int64_t now_ms)
 {
 	if (clocks->count % 2 != 0) {

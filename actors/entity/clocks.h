@@ -24,9 +24,11 @@ struct ac_time {
 	uint64_t wall_ms; /* the timestamp for commands */
 	/* Lower bound of the true time, by which timers fire; 0 while it is briefly unknown. */
 	uint64_t earliest_ms;
-	uint64_t latest_ms; /* upper bound of the true time, from which a timer's `after` counts */
-	/* If the median clock is more than a minute away from every other clock, this is the time
-	 * by the next clock ahead of it. Otherwise 0. */
+	/* upper bound of the true time; a timer's delay (`after`) is added to this */
+	uint64_t latest_ms;
+	/* If the median of the nodes' clocks is more than a minute away from every other clock, it
+	 * may be wrong. This is then the time on the nearest clock that is ahead of the median.
+	 * Otherwise 0. */
 	uint64_t rival_ms;
 };
 
@@ -38,7 +40,7 @@ struct ac_clocks {
 		 * previous window. */
 		int64_t lead_ms, before_ms;
 	} readings[AC_CLOCKS_MAX];
-	/* The higher of each peer's two offsets, sorted in ascending order. */
+	/* For each peer, the larger of its lead_ms and before_ms; sorted in ascending order. */
 	int64_t leads_ms[AC_CLOCKS_MAX];
 	uint32_t count;
 	uint64_t unsure_until_ms;

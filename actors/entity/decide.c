@@ -279,8 +279,9 @@ bool ac_decision_has_company(const struct ac_type *type, struct ac_call *call)
 	return false;
 }
 
-/* Returns the command's random number. A caller who sends the same command id to the same entity,
- * with another token or command, learns nothing about this number. */
+/* Returns the command's random number: a keyed hash of its entity, name, command id, fingerprint
+ * and token name. So reusing the command id with another token or command reveals nothing about
+ * this number. */
 uint64_t ac_decision_random(const struct ac_shard *shard, const struct ac_call *call)
 {
 	const struct pr_call *in = &call->in;
@@ -324,12 +325,13 @@ static void decision_apply(struct ac_entity *entity, struct ac_call *call, const
 		ac_snapshot_if_due(entity);
 		return;
 	}
-	entity->reload = true; /* The state may be ahead of the log. */
+	entity->reload = true; /* The state in memory may include events that were not written. */
 	decision_defect(entity, call, wrong);
 	ac_entity_update(entity);
 }
 
-/* Stores, or only responds with, the decision that the aggregate has left in the host's `out`. */
+/* Carries out the decision that `decide` has left in host->out: writes it to the log or, if it
+ * needs no record, only sends the response. */
 static void decision_carry_out(struct ac_entity *entity, struct ac_call *call,
 	const struct ac_key *key, const struct troupe_command *command, bool accepted)
 {
@@ -440,8 +442,9 @@ static bool decision_take_repeat(
 	return seen != AC_SEEN_NEVER;
 }
 
-/* Fails the call and returns true if it is a transaction's part that may only fetch its stored
- * response. The lookup has found none, so that response is gone. */
+/* Returns true, and fails the call with GONE, if the call is a transaction's part that must not run
+ * again and only asks for its stored response. Call it after the lookup of that response has found
+ * nothing. */
 static bool decision_is_only_lookup(struct ac_call *call)
 {
 	if (call->part == NULL || call->part->lookup != AC_PART_ONLY_LOOKUP) {
@@ -486,7 +489,8 @@ void ac_entity_handle(struct ac_entity *entity, struct ac_call *call)
 		decision_query(entity, call);
 	} else {
 		struct ac_key key = ac_key_of(entity->hash, call->in.command_id);
-		/* A command that returns from a disk lookup was counted before. */
+		/* Do not count a command again when it returns from the disk lookup of its command
+		 * id. */
 		ac_count(&host->count.commands, !call->id_is_new);
 		if (call->firing == NULL && decision_take_repeat(entity, call, &key)) {
 			/* The lookup of the command id now owns the call. A timer's command needs

@@ -57,7 +57,8 @@ void ac_filter_fit(uint32_t shard_count)
 		&filter_blocks, &none, ac_filter_bytes(shard_count) / BLOCK_BYTES);
 }
 
-/* A relaxed load suffices: ac_filter_fit was called before any filter's bits were allocated. */
+/* A relaxed load suffices, because ac_filter_fit sets filter_blocks only once, before any filter's
+ * bits are allocated. */
 static uint64_t filter_block_count(void)
 {
 	return atomic_load_explicit(&filter_blocks, memory_order_relaxed);
@@ -294,7 +295,8 @@ void ac_dedupe_cut(struct ac_dedupe *dedupe, uint64_t offset)
 		dedupe->order_count--;
 	}
 	if (dedupe->order_count < before) {
-		/* Rebuild, as erasing single entries would lose older ones with the same key. */
+		/* Rebuild the hash table: deleting single entries would lose older ones with the
+		 * same key. */
 		memset(dedupe->slots, 0, ((size_t)dedupe->slot_mask + 1) * sizeof(*dedupe->slots));
 		place_all(dedupe);
 	}

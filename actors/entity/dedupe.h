@@ -33,8 +33,9 @@ struct ac_key {
 };
 struct ac_key ac_key_of(uint64_t entity, struct rt_bytes id);
 
-struct ac_filter {      /* one of the two Bloom filters; zeroed means empty */
-	uint64_t *bits; /* ac_filter_bytes plus one cache line; NULL while the filter is empty */
+struct ac_filter { /* one of the two Bloom filters; zeroed means empty */
+	/* ac_filter_bytes() bytes plus one cache line; NULL while the filter is empty */
+	uint64_t *bits;
 	uint64_t count;
 	/* True if the filter has hashes that earlier versions made from the command id alone,
 	 * without the entity. */
@@ -66,8 +67,10 @@ struct ac_dedupe {
 	uint32_t *slots;
 	uint32_t slot_mask;
 	struct ac_filter filter[2]; /* the newer and the older filter */
-	uint64_t window;            /* number of ids after which the filters rotate */
-	bool complete;              /* true once the filters contain every command id on disk */
+	/* When the newer filter holds this many ids, it replaces the older one, and an empty filter
+	 * begins. */
+	uint64_t window;
+	bool complete; /* true once the filters contain every command id on disk */
 };
 
 enum ac_seen {

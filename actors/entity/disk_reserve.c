@@ -45,8 +45,8 @@ static bool reserve_drops_release(struct rt_bytes payload)
 enum ac_reserve_use ac_reserve_use_of(const struct pr_call *in)
 {
 	if (rt_bytes_is(in->type, AC_TOKENS_TYPE)) {
-		/* "Use" records when a token was last used. Any caller can cause it, so it gets no
-		 * budget. */
+		/* The command "Use" records when a token was last used. Any caller can cause it, so
+		 * it may not spend the reserved disk space. */
 		return rt_bytes_is(in->name, "Use") ? AC_RESERVE_NONE : AC_RESERVE_OPERATOR;
 	}
 	if (rt_bytes_is(in->type, AC_CATALOG_TYPE)) {

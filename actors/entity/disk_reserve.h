@@ -20,7 +20,7 @@ enum ac_reserve_use {
 	/* Changes of members, shard placement and tokens; dropping of releases. */
 	AC_RESERVE_OPERATOR,
 	AC_RESERVE_AUDIT,
-	AC_RESERVE_BACKUPS,   /* the time of the last backup */
+	AC_RESERVE_BACKUPS,   /* the record that stores the time of the last backup */
 	AC_RESERVE_CONSUMERS, /* the registry of consumers, and their checkpoints */
 	AC_RESERVE_TIMERS,    /* operators' commands that stop timers, schedules or effects */
 	AC_RESERVE_ABORTS,    /* the records that abort transactions, and so end their locks */
@@ -36,7 +36,8 @@ struct ac_reserve {
 /* Sets the budgets from the size of the disk's reserve and the space that is free now. */
 void ac_reserve_fit(struct ac_reserve *reserve, uint64_t reserve_bytes, uint64_t free_bytes);
 void ac_reserve_reset(struct ac_reserve *reserve);
-/* Returns the budget that a command to an entity may use, or AC_RESERVE_NONE. */
+/* Returns which budget of the disk's reserve this command to an entity may use while disk space is
+ * low, or AC_RESERVE_NONE if it may use none. */
 enum ac_reserve_use ac_reserve_use_of(const struct pr_call *in);
 /* Charges a record with a payload of this size to a budget. Returns false if the record does not
  * fit, and so must not be written. */

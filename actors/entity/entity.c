@@ -81,7 +81,8 @@ static void entity_on_message(struct rt_mailbox *mailbox, struct rt_message *mes
 		entity_doubt_tombstone(entity);
 	}
 	entity_take(entity, call);
-	entity->queued--; /* only now, or a call that drops the shard would free the entity */
+	/* Decrement last, to keep the entity alive if the call makes the node drop the shard. */
+	entity->queued--;
 	if (entity->leaving) {
 		ac_entity_update(entity);
 	}

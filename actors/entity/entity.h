@@ -51,9 +51,10 @@ struct ac_entity {
 	uint64_t used_ms;
 	struct rt_mailbox mailbox;
 	enum ac_entity_state status;
-	bool reload;  /* the state differs from the log, and must be reloaded once `pending` is 0 */
-	bool leaving; /* the shard was dropped, so the entity hands its calls back */
-	bool locked;  /* a transaction has prepared events, so calls wait (lock.h) */
+	bool reload; /* the state differs from the log, and must be reloaded once `pending` is 0 */
+	/* this node has stopped serving the shard, so the entity returns its calls unhandled */
+	bool leaving;
+	bool locked;     /* a transaction has prepared events, so calls wait (lock.h) */
 	uint32_t queued; /* number of calls in the mailbox that are not handled yet */
 	/* Number of things that keep the entity in memory: responses that wait for a commit, disk
 	 * lookups, and running code. */
@@ -65,7 +66,8 @@ struct ac_entity {
 	struct ac_snapshots snapshots;
 	size_t memory, counted; /* bytes in use now, and bytes included in the host's total */
 	char *reason;           /* why the entity is quarantined */
-	/* low bits of the last sweep after which the tombstone was reread */
+	/* For a deleted entity: the low 32 bits of the last sweep after which it was reloaded, to
+	 * see whether that sweep removed its tombstone. */
 	uint32_t doubted_sweep;
 	uint16_t pid_size;
 	char pid[]; /* the persistence id "type|id", NUL-terminated */
@@ -85,8 +87,9 @@ void ac_entity_free(struct ac_entity *entity);
 /* Removes the entity from its shard, which was dropped. The caller must have taken its waiting
  * calls. May free the entity. */
 void ac_entity_leave(struct ac_entity *entity);
-/* Does the work that may be possible after `pending` has dropped: stores a committed snapshot,
- * reloads the state, or frees an entity that is leaving. */
+/* Does the work that may be possible after the counter entity->pending has decreased: stores a
+ * committed snapshot, reloads the state, or frees an entity that ac_entity_leave has removed from
+ * its shard. */
 void ac_entity_update(struct ac_entity *entity);
 /* Makes the entity ready, handles the calls that waited, and then calls ac_entity_update. */
 void ac_entity_resume(struct ac_entity *entity);
@@ -104,8 +107,8 @@ void ac_state_done(const struct troupe_aggregate *aggregate, struct rt_bytes pid
  * ac_passivated_get, or is 0. */
 void ac_entity_load(struct ac_entity *entity, uint64_t last_offset);
 /* Applies the events of one stored record, up to `upto_seq`, to a state whose sequence number is
- * *seq, and advances *seq. Skips events at or below *seq. After a gap, a carry's record
- * (PS_BOUNDARY_BEGINS) is applied to a fresh state. */
+ * *seq, and advances *seq. Skips events at or below *seq. After a gap in the sequence numbers, the
+ * record of a carry command (PS_BOUNDARY_BEGINS) is applied to a fresh state. */
 RT_NODISCARD rt_err ac_replay(struct ac_codec *codec, const struct ac_type *type, void *state,
 	uint64_t *seq, uint64_t upto_seq, struct rt_bytes record, struct rt_errinfo *info);
 /* Restores a freshly initialized state from a snapshot. Returns false if the snapshot cannot be
@@ -124,8 +127,9 @@ void ac_snapshot_at_passivation(struct ac_entity *entity);
 uint64_t ac_snapshot_due_at(const struct ac_entity *entity);
 /* Keeps a copy of `state`, the entity's serialized current state, as the snapshot to store next. */
 void ac_snapshot_keep(struct ac_entity *entity, struct rt_bytes state, uint32_t version);
-/* A snapshot taken under a transaction's lock waits for the record that releases the lock. This
- * gives the snapshot that record's sequence number and offset, or discards it if `seq` is 0. */
+/* A snapshot that is taken while a transaction locks the entity must wait for the record that
+ * releases the lock. This function gives the snapshot that record's sequence number and offset, or
+ * discards the snapshot if `seq` is 0. */
 void ac_snapshot_unlock(struct ac_entity *entity, uint64_t seq, uint64_t offset);
 /* Stores the snapshot that was taken, provided that its events are committed. */
 void ac_snapshot_store(struct ac_entity *entity);
@@ -143,7 +147,9 @@ struct ac_decision {
 	const ProtobufCMessageDescriptor *reply_type;
 	size_t size;            /* bytes of the events and the reply */
 	struct rt_bytes timers; /* the timers and effects, encoded for the record */
-	struct rt_bytes owners; /* data owners of a copied record (actors/call/owners.h) */
+	/* for a copied record: hashed ids of the people whose data it holds
+	 * (actors/call/owners.h) */
+	struct rt_bytes owners;
 	uint64_t time_ms;
 	uint32_t content;
 };
@@ -228,8 +234,9 @@ void ac_stream_cut(struct ac_shard *shard, const char *why);
  * attempt, or has the command handled as new. `offset` is that of the newest record with this id,
  * or 0 to search on disk. */
 void ac_repeat_lookup(struct ac_entity *entity, struct ac_call *call, uint64_t offset);
-/* Returns true, and responds to the call, if `type` belongs to a built-in example and a worker may
- * have taken over that type name (example_names.h). */
+/* Returns true, and responds to the call itself, if `type` is the aggregate of a built-in example
+ * that this node must not run, because a worker may have taken over that type name
+ * (example_names.h). */
 bool ac_shard_refuses_example(
 	struct ac_shard *shard, const struct ac_type *type, struct ac_call *call);
 

@@ -1,4 +1,5 @@
-/* event_versions.c - writes a row for each new event version, and checks the rows at startup. */
+/* event_versions.c - records in the store each version of an event type that is written, and checks
+ * at startup that the aggregates can read all recorded versions. */
 #include "actors/entity/event_versions.h"
 
 #include <stdlib.h>
@@ -16,10 +17,11 @@
 /* A row's key is "event", 0, type, 0, manifest, 0, u32 version. No name has a NUL (record.h). */
 static const char prefix[] = "event"; /* with its NUL */
 
-/* Most versions that a thread caches. Each event of an uncached version writes its row again. */
+/* Most event versions that a thread remembers as recorded in the store. For any further version,
+ * the row that records it is written again with each event. */
 #define COUNT_MAX 16384u
 
-/* An entry of ac_versions.written. */
+/* An entry of ac_versions.written, the cache of event versions whose row has been written. */
 struct version {
 	struct rt_bytes key;
 	bool readable;
@@ -101,7 +103,9 @@ static bool versions_note_example(
 	return state == AC_EXAMPLE_TAKEN || (readable != RT_OK && state > AC_EXAMPLE_FREE);
 }
 
-/* Adds the row for a new version. `registry` is NULL for this node's events, which it can read. */
+/* Adds the metadata row which records that the logs hold this version of an event type. `registry`
+ * is used to check that the version is readable; it is NULL for events that this node produced,
+ * which need no check. */
 static rt_err versions_note(struct ac_versions *versions, struct ps_round *round,
 	const struct ac_registry *registry, const struct event_name *name, struct rt_errinfo *info)
 {

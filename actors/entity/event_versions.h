@@ -22,7 +22,7 @@
 
 /* The event versions that one shard thread has written since startup. A zeroed struct is empty. */
 struct ac_versions {
-	struct ps_pid_table written; /* by the key of the version's row */
+	struct ps_pid_table written; /* the set of those versions, keyed by ac_versions_key */
 	/* The registry in which to note that a built-in example's type has events; may be NULL. */
 	const struct ac_registry *registry;
 };

@@ -14,7 +14,8 @@
 #include "proto/troupe.pb-c.h"
 
 void ac_hold_begin(struct ac_shard *shard, struct rt_bytes pid);
-/* Tries to passivate the entity. Returns true once it is gone, with no read or lock left. */
+/* Tries to passivate the entity. Returns true once it has left memory, and has no read in flight
+ * and no transaction's lock. */
 bool ac_hold_is_quiet(struct ac_shard *shard, struct rt_bytes pid);
 /* Ends the hold, if there is one, as soon as `offset` is committed. The calls that have waited are
  * then handled. */
@@ -25,7 +26,8 @@ static inline bool ac_hold_is_trial(const struct ac_call *call)
 {
 	return call->in.kind == TROUPE__KIND__KIND_STATE && rt_bytes_is(call->in.by, AC_TRIAL_BY);
 }
-/* Returns true if the call is for the held entity. The call is then queued, or has got BUSY. */
+/* Returns true if the call is for the entity whose calls must wait while its history is changed.
+ * The call is then queued, or has got the response BUSY. */
 bool ac_hold_take(struct ac_shard *shard, struct ac_call *call);
 
 #endif

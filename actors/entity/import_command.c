@@ -34,7 +34,7 @@ struct importing {
 	struct ps_event_out *events;
 	uint32_t record_count, event_count;
 	uint64_t seq; /* sequence number of the last accepted event */
-	bool evolved; /* the entity's state has changed */
+	bool evolved; /* `evolve` has applied an imported event to the entity's state */
 	struct rt_errinfo info;
 };
 

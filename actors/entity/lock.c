@@ -104,8 +104,9 @@ void ac_lock_expire(struct ac_lock *lock, uint64_t time_ms, bool is_long, const 
 	}
 }
 
-/* Counts the committed transaction's events in the entity or, if they are discarded, drops the
- * state to which they were applied. */
+/* Updates the entity when a transaction ends. On a commit, advances its sequence number past the
+ * record's events. With `discards`, drops the state in memory, to which the events were already
+ * applied. */
 static void lock_update_state(
 	struct ac_entity *entity, uint64_t offset, const struct ps_record *record, bool discards)
 {
@@ -169,7 +170,9 @@ void ac_lock_end(struct ac_lock *lock, bool is_dropped)
 	LIST_REMOVE(lock, place);
 	shard->lock_count--;
 	if (lock->entity != NULL) {
-		lock->entity->pending--; /* The entity stays locked until it leaves the shard. */
+		/* Only the reference is dropped. The shard was dropped, so the entity is never
+		 * unlocked. */
+		lock->entity->pending--;
 	}
 	*lock = (struct ac_lock){0};
 	for (struct ac_call *call; (call = ac_calls_take(&calls)) != NULL;) {

@@ -28,16 +28,17 @@ struct ac_lock {
 	struct ac_calls calls;
 };
 
-/* Locks the entity `pid`, whose state has the prepared events. `entity` is NULL for a lock that an
- * earlier leader took. */
+/* Locks the entity `pid` for a transaction. The entity's state already includes the events that its
+ * part has prepared. `entity` is NULL for a lock that an earlier leader took. */
 void ac_lock_begin(struct ac_lock *lock, struct ac_shard *shard, struct rt_bytes pid,
 	struct ac_entity *entity);
-/* Appends `record`, and responds to `call` once the record is committed. `discards` says that the
- * record lacks the prepared events, so the state must be loaded again. */
+/* Releases the lock by appending `record`, and responds to `call` once the record is committed.
+ * `discards` is true if the record omits the events that the transaction prepared. The entity's
+ * state in memory includes those events, so it must then be loaded again. */
 void ac_lock_release(
 	struct ac_lock *lock, struct ac_call *call, const struct ps_record *record, bool discards);
-/* Ends the lock, if it has begun. The calls that have waited are handled, or handed back if the
- * shard is about to be dropped. */
+/* Ends the lock, if it has begun. The calls that have waited for it are then handled. With
+ * `is_dropped`, this node is about to stop serving the shard, and they are routed again instead. */
 void ac_lock_end(struct ac_lock *lock, bool is_dropped);
 
 /* Returns the entity's newest lock, or NULL. */
@@ -45,8 +46,9 @@ struct ac_lock *ac_lock_find(const struct ac_shard *shard, uint64_t hash, struct
 /* Returns true if the call must wait for a lock before it may go to its entity. The call is then
  * queued, or has failed with BUSY. A stale read is served from the store, and also returns true. */
 bool ac_lock_take(struct ac_shard *shard, struct ac_call *call);
-/* Fails the waiting calls whose deadline is before `time_ms` with UNAVAILABLE. With `is_long`,
- * timers' calls fail too: they are retried anyway, and would delay the shard's other timers. */
+/* Fails, with UNAVAILABLE, the calls that wait for the lock and whose deadline is before `time_ms`.
+ * Pass `is_long` for a lock that has been held for long. The calls of timers then fail too: they
+ * are retried anyway, and would delay the shard's other timers. */
 void ac_lock_expire(struct ac_lock *lock, uint64_t time_ms, bool is_long, const char *why);
 
 #endif

@@ -11,7 +11,7 @@
 struct ac_offset_wait {
 	struct ac_shard *shard;
 	struct ac_call *call;
-	bool stale; /* the call came through ac_shard_read */
+	bool stale; /* the call is a stale read, which came through ac_shard_read */
 	struct rt_timer timer;
 	TAILQ_ENTRY(ac_offset_wait) place;
 };

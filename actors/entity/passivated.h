@@ -21,7 +21,7 @@ struct ac_passivated {     /* zeroed means empty */
 };
 
 /* Notes the last offset of the entity with this hash; 0 means that it is not known. The table grows
- * up to max_bytes, and forgets all offsets when it does. */
+ * up to max_bytes, and forgets all offsets each time that it grows. */
 void ac_passivated_put(
 	struct ac_passivated *table, uint64_t hash, uint64_t offset, size_t max_bytes);
 /* Returns the entity's last offset, another entity's after a collision, or 0 if unknown. */

@@ -9,7 +9,9 @@
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/annot.h"
 
-#define CALLS 32u /* calls in a batch; enough for the first prefetch to finish by its end */
+/* Calls in a batch: enough for the first call's prefetch to finish while those of the other calls
+ * are issued. */
+#define CALLS 32u
 
 struct prefetch {
 	const struct ac_entities *bucket;

@@ -154,8 +154,9 @@ bool ac_call_is_state_check(const struct ac_call *call)
 	       !ac_hold_is_trial(call) && !rt_bytes_is(call->in.by, AC_RETENTION_BY);
 }
 
-/* The shard remembers a command id only once the command is decided, so a retry must wait until the
- * first attempt is decided. */
+/* Also returns false for a retry of a command that the proxy still holds. The shard remembers a
+ * command id only once the command is decided, so the retry must wait until then to be
+ * recognized. */
 bool ac_proxy_has_capacity(struct ac_proxy *proxy, const struct ac_call *call)
 {
 	struct rt_bytes id = call->in.command_id;
@@ -299,7 +300,7 @@ static void proxy_step(struct ac_proxy *proxy)
 	proxy_expire(proxy, now_ms,
 		"the call's deadline passed before a worker could run it; nothing was written");
 	if (proxy->calls.count < count) {
-		return; /* The first call may have changed, so choose a worker again. */
+		return; /* The first waiting call may have expired, so choose a worker again. */
 	}
 	bool own = ac_entity_is_builtin_command(proxy->calls.first);
 	if (proxy->outrun && !own) {

@@ -50,8 +50,8 @@ enum {
 };
 
 #define AC_PROXY_SWEEP_MS 50u /* interval at which parked proxies are retried */
-/* The `by` of a read that asks for the state that a worker holds in memory. If no worker holds the
- * state, the store serves the read. */
+/* A read with this value in `by` (normally the caller's token name) asks for the state that a
+ * worker holds in memory. If no worker holds the state, the store serves the read. */
 #define AC_HELD_STATE_BY  "$held"
 
 struct ac_proxy {
@@ -60,40 +60,49 @@ struct ac_proxy {
 	void (*done)(void *arg);  /* for a single read: called when its call has its response */
 	void *arg;
 	uint64_t upto_seq;
-	uint64_t from_seq; /* for a single read: the first event to replay; 0 for all */
+	/* If the proxy serves a single read and not an entity: the first event to replay; 0 for
+	 * all. */
+	uint64_t from_seq;
 
 	enum ac_proxy_phase phase;
-	TAILQ_ENTRY(ac_proxy) place; /* link in the list of DUE or of PARKED proxies */
-	struct ac_calls asked;       /* calls in the turn that is in flight */
-	struct ac_calls calls;       /* calls for later turns */
-	bool full;                   /* accepts no more calls until a call has got its response */
-	uint64_t orphaned_ms;        /* since when no suitable worker is connected, or 0 */
+	/* link in the list of proxies whose phase is AC_PROXY_DUE, or AC_PROXY_PARKED (waiting for
+	 * a worker) */
+	TAILQ_ENTRY(ac_proxy) place;
+	struct ac_calls asked; /* calls in the turn that is in flight */
+	struct ac_calls calls; /* calls for later turns */
+	bool full;             /* accepts no more calls until a call has got its response */
+	uint64_t orphaned_ms;  /* since when no suitable worker is connected, or 0 */
 	/* Number of the proxy's calls that the status counts as waiting for a worker. */
 	uint32_t waiting_count;
 	const struct ac_type *waiting_type;
-	uint8_t losses;            /* number of workers that crashed or hung on the first call */
-	uint64_t backoff_until_ms; /* the last attempt at that call waits until this time */
+	/* number of workers that crashed or hung while handling the oldest waiting call */
+	uint8_t losses;
+	/* when `losses` leaves the first call only one more attempt, that attempt waits until this
+	 * time */
+	uint64_t backoff_until_ms;
 
 	struct ac_assignment assignment;
 	uint64_t seq; /* sequence number of the worker's state, including history in flight */
 	struct ac_history *history; /* set while the history is being read and sent page by page */
 	struct ac_turn *turn;
-	uint64_t time_ms;  /* timestamp of the commands in the turn in flight */
-	bool begun;        /* the worker has created the state */
-	bool whole;        /* the whole history has been sent */
-	bool outrun;       /* "$Copy" has appended events that the worker's state lacks */
+	uint64_t time_ms; /* timestamp of the commands in the turn in flight */
+	bool begun;       /* the worker has created the state */
+	bool whole;       /* the whole history has been sent */
+	/* The built-in command "$Copy" has appended events that the worker's state lacks. */
+	bool outrun;
 	bool restoring;    /* the turn in flight carries a snapshot */
 	bool had_snapshot; /* the worker's state was restored from a snapshot */
 	bool is_sampled;   /* the state is queued for comparison with a replay (actors/checks) */
-	/* How often the type's snapshots had been invalidated when the worker's state was
-	 * created. */
+	/* How many times the type's snapshots had been invalidated by the time that the worker
+	 * created this entity's state. */
 	uint32_t retirements;
 	bool replays; /* the newest snapshot is unusable, so all events are replayed */
-	/* The turn in flight has only a carry command (carry.h), between two requests for the
-	 * state, which check that the command leaves the state unchanged. */
+	/* The turn in flight has only a carry command (carry.h), with a request for the entity's
+	 * state before and after it. The two states are compared to check that the command changes
+	 * nothing. */
 	bool compares;
-	/* The worker has ended such a turn early, so carry commands are sent without these
-	 * requests. */
+	/* The worker has once returned fewer than three results for a `compares` turn, so carry
+	 * commands are sent without the two requests for the state. */
 	bool stops_early;
 	struct ac_need *needs; /* the parts of the history that some release could not read */
 };
@@ -121,17 +130,20 @@ void ac_proxy_committed(struct ac_proxy *proxy);
 void ac_proxy_drop(struct ac_proxy *proxy, struct ac_calls *dropped);
 
 /* ---- private to the proxy's source files ---- */
-/* Returns true for a read by actors/checks. The node's only other state reads are for sweeps. */
+/* Returns true if the call is a state read with which actors/checks compares a worker's state with
+ * a replay. The only other state reads that the node itself makes are for sweeps. */
 bool ac_call_is_state_check(const struct ac_call *call);
-/* Bracket any code that responds to calls, because a response may drop the shard. ac_proxy_leave
- * schedules the remaining calls, and may free the proxy. */
+/* Call these two before and after any code that responds to calls, because responding can make this
+ * node stop serving the shard while the proxy is in use. ac_proxy_leave schedules the remaining
+ * calls, and may free the proxy. */
 void ac_proxy_enter(struct ac_proxy *proxy);
 void ac_proxy_leave(struct ac_proxy *proxy);
 void ac_proxy_set_phase(struct ac_proxy *proxy, enum ac_proxy_phase phase);
-/* Releases the assignment, so that the worker's state is not used again. Calls in flight will be
- * sent again. */
+/* Detaches the entity from its worker, so that the state in that worker is not used again. Calls in
+ * flight will be sent again. */
 void ac_proxy_unassign(struct ac_proxy *proxy);
-/* Like ac_proxy_unassign, but the entity stays with the same worker, under a new key. */
+/* Like ac_proxy_unassign, but the entity stays with the same worker. It gets a new key, the id by
+ * which the worker knows an entity's state, so that the state is built afresh. */
 void ac_proxy_restart_state(struct ac_proxy *proxy);
 void ac_proxy_unask(struct ac_proxy *proxy);
 /* Responds to a call that was removed from the proxy's lists. `needs_commit` says that the response
@@ -153,7 +165,8 @@ void ac_proxy_answer_deleted(struct ac_proxy *proxy, const struct ac_deleted *de
 /* Returns true if the proxy is assigned to a worker that can handle its first call. Returns false
  * if the proxy was parked, or if calls have failed. */
 bool ac_proxy_assign(struct ac_proxy *proxy);
-/* Like ac_release_reads, but takes a call of any kind. */
+/* Returns false if the release `type` lacks the call's message or would misread it. Like
+ * ac_release_reads, but takes a call of any kind. */
 bool ac_proxy_reads(const struct ac_type *type, const struct ac_call *call, struct rt_arena *arena,
 	struct ac_fit *out);
 /* Record that the assigned release misreads an event of the history, or that its code failed on the

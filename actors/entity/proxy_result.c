@@ -134,7 +134,7 @@ static rt_err result_read_event(struct ac_proxy *proxy, struct rt_bytes packed, 
 		.tag_count = fields.count[AC_EVENT_TAG]};
 	rt_err err = result_check_payload(types[index].message, &out->payload, AC_EMIT_BYTES, info);
 	if (err == RT_E_INVAL && types[index].message == NULL) {
-		/* If a NUL is the cause, this names its field in `info`. */
+		/* If the JSON is invalid because of a NUL character, name that field in `info`. */
 		const rt_err nul = pr_json_check_nul(out->payload, PR_NUL_IN_KEYS, info);
 		err = nul != RT_OK ? nul : err;
 	}
@@ -212,7 +212,9 @@ static rt_err result_carry_out(struct ac_proxy *proxy, struct ac_call *call,
 	}
 	if (cannot_delete != NULL ||
 		ac_carry_has_more_than_events(call, deletes, decision->timers.size > 0)) {
-		ac_proxy_unassign(proxy); /* The worker's state has the discarded events. */
+		/* The worker has applied the rejected events to its copy of the state, so discard
+		 * that copy. */
+		ac_proxy_unassign(proxy);
 		ac_proxy_answer(proxy, call, false);
 		return RT_OK;
 	}
@@ -289,7 +291,8 @@ static rt_err result_take_outcome(struct ac_proxy *proxy, struct ac_call *call,
 	return result_carry_out(proxy, call, &decision, info);
 }
 
-/* Fails the first call because of a worker's bug. The others are resent, on a rebuilt state. */
+/* Fails the entity's first waiting call because of a bug in the worker. The worker's copy of the
+ * state is discarded, and the other calls are sent again once the state has been rebuilt. */
 static void result_defect(struct ac_proxy *proxy, const char *what)
 {
 	const struct troupe_aggregate *aggregate = ac_type_aggregate(proxy->assignment.type);
@@ -314,7 +317,8 @@ static void result_take_outcomes(struct ac_proxy *proxy, struct rt_bytes result)
 {
 	struct rt_bytes packed;
 	struct rt_errinfo info;
-	/* proxy->asked becomes empty after a defect, or if a response drops the shard. */
+	/* proxy->asked may be emptied during the loop: by a malformed outcome, or if sending a
+	 * response makes this node stop serving the shard. */
 	while (proxy->asked.count > 0 && pr_item_next(&result, RESULT_OUTCOME, &packed) == 1) {
 		struct ac_call *call = ac_calls_take(&proxy->asked);
 		proxy->losses = 0;
@@ -362,7 +366,8 @@ static void result_take_carry(struct ac_proxy *proxy, struct rt_bytes result)
 		   ac_carry_changes_state(proxy->asked.first, before.at[OUTCOME_REPLY].bytes,
 			   after.at[OUTCOME_REPLY].bytes, result_last_event(proxy, outcomes[1]))) {
 		struct ac_call *call = ac_calls_take(&proxy->asked);
-		ac_proxy_unassign(proxy); /* The worker's state has the discarded events. */
+		/* The worker has already applied the rejected carry's events to its state. */
+		ac_proxy_unassign(proxy);
 		ac_proxy_answer(proxy, call, false);
 	} else {
 		result_take_outcomes(proxy, from_command);
@@ -383,8 +388,9 @@ static void result_broken(struct ac_proxy *proxy, struct rt_bytes said)
 	ac_proxy_broken(proxy, why);
 }
 
-/* Keeps the worker's snapshot. Reads the snapshot version before the retirement count, so that a
- * state from before snapshots were retired is never stored under the newer version. */
+/* Keeps the worker's snapshot, unless the type's snapshots were invalidated after the worker
+ * created the state. Reads the snapshot version before the count of invalidations (`retirements`),
+ * so that an invalidated state is never stored under the newer version. */
 static void result_take_state(struct ac_proxy *proxy, const struct fields *fields)
 {
 	const struct ac_proxies *proxies = &proxy->shard->host->proxies;
@@ -462,8 +468,9 @@ static void result_lost(struct ac_proxy *proxy, uint64_t now_ms)
 			"three workers ended or hung while running this call; nothing was written");
 		return;
 	}
-	/* Many workers may be killed at once, through no fault of the call. So the last attempt
-	 * waits until the polls of those dead workers have expired. */
+	/* Many workers may be killed at once, through no fault of the call. So delay the last
+	 * attempt until their long polls have expired, to keep it from going to another dead
+	 * worker. */
 	if (proxy->losses == LOSSES_MAX - 1) {
 		proxy->backoff_until_ms = now_ms + AC_POLL_MS + AC_POLL_MS / 5;
 	}

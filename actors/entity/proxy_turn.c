@@ -17,9 +17,10 @@
 #define PAGE_BYTES    (256u * 1024u)  /* most bytes of history in one read */
 #define TURN_BYTES    (1024u * 1024u) /* a turn ends with the call that reaches this size */
 #define EVENTS_A_CALL 8u              /* this many replayed events cost as much as one call */
-/* events that a turn may replay even if the batch limit is low */
+/* A turn may always replay this many events, even if the limit computed for its size is lower. */
 #define LOAD_EVENTS   256u
-#define CHECK_EVENTS  128u /* events per turn of a state check; it delays other calls */
+/* Most events per turn of a state check (state_checks.h), since such a turn delays other calls. */
+#define CHECK_EVENTS  128u
 
 enum {
 	TURN_KEY = 1,
@@ -46,8 +47,9 @@ struct ac_history {
 	struct ac_read read;    /* must be first, for casts */
 	struct ac_proxy *proxy; /* NULL if the proxy gave up the read while it was in flight */
 	size_t cursor;          /* the page's first record that has not been sent in full */
-	bool has_rest;          /* the next turn continues this page */
-	uint64_t sent_count;    /* number of events sent so far */
+	/* part of the page of events is still unsent, and goes into the next turn */
+	bool has_rest;
+	uint64_t sent_count; /* number of events sent so far */
 };
 
 static struct pr_buffer *turn_begin(struct ac_proxy *proxy)
@@ -207,7 +209,7 @@ static void turn_put_state_ask(const struct ac_proxy *proxy, struct pr_buffer *t
 }
 
 /* Adds waiting calls to the turn. Stops at a call that the node can check only after the earlier
- * calls are decided. */
+ * calls are decided, such as a command with `expected` that follows another command. */
 static void turn_put_asks(struct ac_proxy *proxy, struct pr_buffer *text)
 {
 	struct ac_codec *codec = &proxy->shard->host->codec;
@@ -304,7 +306,8 @@ static bool turn_put_record(
 	return true;
 }
 
-/* Updates the entity's position and snapshot counters from the history that was just sent. */
+/* Updates the entity's last offset, sequence number and snapshot counters from the part of its
+ * history that was just sent to the worker. */
 static void history_tell(struct ac_proxy *proxy, uint64_t events, size_t bytes, uint64_t offset)
 {
 	struct ac_entity *entity = proxy->entity;
@@ -338,8 +341,9 @@ static bool history_skip(struct ac_proxy *proxy, uint64_t first_seq)
 	return true;
 }
 
-/* Returns the last sequence number that the next turn may replay. The batch limit may stem from
- * cheaper work than this `evolve`, so the turns of a load begin small and at most double. */
+/* Returns the last sequence number that the next turn may replay. The session's batch limit may
+ * have been measured on calls that are cheaper than this type's `evolve`. So the first turn of a
+ * history has few events, and each later one at most doubles the number sent. */
 static uint64_t history_turn_end(const struct ac_proxy *proxy)
 {
 	const uint64_t fitting =
@@ -442,8 +446,8 @@ static void history_page_read(struct ac_read *read)
 		}
 		ac_proxy_answer_deleted(proxy, &deleted);
 	} else if (!ac_catalog_mark_is_reached(proxy->shard)) {
-		/* During the read, a follower may have received records from a release that its
-		 * catalog does not have yet. */
+		/* During the read, this node, if it is a follower, may have received records that
+		 * were written by a release which its copy of the catalog does not have yet. */
 		ac_proxy_unassign(proxy);
 	} else if (read->load.has_snapshot && !ac_release_takes_snapshot(proxy->assignment.type,
 						      read->load.snapshot.version)) {

@@ -17,7 +17,8 @@
 struct ac_need {
 	struct ac_need *next;
 	const struct ac_type *broken; /* the release whose code failed, with its error in `why` */
-	struct ac_message event;      /* if `broken` is NULL: the event that was misread */
+	/* if `broken` is NULL: the event that a release would misread */
+	struct ac_message event;
 	char why[RT_ERRINFO_TEXT];
 	uint8_t bytes[];
 };
@@ -57,7 +58,8 @@ static void proxy_describe(const struct ac_type *reader, const struct ac_message
 	const struct ac_fit *fit, struct pr_buffer *out)
 {
 	struct ac_misread why = fit->why;
-	/* Omit the hint about a rename, which helps only the author of the next release. */
+	/* Omit the hint that something may have been renamed; it helps only when writing a
+	 * release. */
 	why.renamed = NULL;
 	pr_buffer_printf(out, "release %u ", ac_release_number(reader));
 	ac_schema_describe(message, &why, out);
@@ -115,9 +117,11 @@ struct search {
 	const struct ac_proxy *proxy;
 	const struct ac_call *call;
 	const struct ac_need *unread; /* a part of the history that some worker cannot read */
-	const struct ac_type *reader; /* newest release that reads the history but not the call */
-	struct ac_fit fit;            /* why `reader` cannot read the call */
-	/* A release that can read the history can also read a call after the first. */
+	/* the newest release that can read the entity's history, but not the call's payload */
+	const struct ac_type *reader;
+	struct ac_fit fit; /* why `reader` cannot read the call */
+	/* True if some release that can read the entity's history, but not `call`, can read one of
+	 * the calls queued behind `call`. */
 	bool later;
 };
 
@@ -166,8 +170,9 @@ static void proxy_fail_first(struct ac_proxy *proxy, const char *why)
 	ac_proxy_answer(proxy, call, false);
 }
 
-/* Fails the calls whose wait has ended, and parks the proxy if the others keep waiting. `all` says
- * that the reason holds for every call, and not only for the first. */
+/* Handles calls for which no worker is available. Fails those that have waited too long with `why`,
+ * and parks the proxy if others keep waiting. `all` says that `why` holds for every call, and not
+ * only for the first. */
 static void proxy_wait(struct ac_proxy *proxy, const char *why, bool all)
 {
 	uint64_t now_ms = rt_thread_now_ms(proxy->shard->host->thread);
@@ -198,7 +203,8 @@ static void proxy_wait(struct ac_proxy *proxy, const char *why, bool all)
 	}
 }
 
-/* Handles the case that some worker can read the history, but none can also read the first call. */
+/* Handles the case that some worker's release can decode the entity's history, but none can also
+ * decode the first waiting call. */
 static void proxy_without_reader(
 	struct ac_proxy *proxy, const struct search *search, const char *type)
 {
@@ -317,8 +323,9 @@ bool ac_proxy_assign(struct ac_proxy *proxy)
 		ac_proxy_restart_state(proxy);
 	}
 	proxy->retirements = retirements;
-	/* A carry command (carry.h) turns the state into events that replace the history. So replay
-	 * that history, instead of trusting a snapshot that may be unchecked. */
+	/* A carry command (carry.h) turns the state into events that replace the history. So
+	 * rebuild the state from all events, instead of trusting a snapshot that may never have
+	 * been verified. */
 	if (ac_carry_is_command(search.call) && (proxy->had_snapshot || !proxy->begun)) {
 		proxy->replays = true;
 		if (proxy->had_snapshot) {

@@ -61,9 +61,10 @@ static rt_err read_load_patches(struct ac_read *read, struct ps_store *store)
 	return err;
 }
 
-/* Applies pending patches to the page. Returns RT_E_AGAIN if a patch that is newer than the read
- * may affect it: a sweep may have applied that patch to only some pages, and events written after
- * the patch do not fit the unpatched ones. */
+/* Applies to the page the patches that no sweep has applied to the files yet. Returns RT_E_AGAIN if
+ * a patch that was written after the read began could make the pages inconsistent: a sweep may have
+ * applied it to only some of them, or the page has events written after it, which do not fit the
+ * unpatched earlier events. */
 static rt_err read_apply_patches(struct ac_read *read, struct ps_store *store)
 {
 	struct ps_load *load = &read->load;
@@ -114,9 +115,9 @@ void ac_read_init(
 	read_init_patches(read, shard, hash);
 }
 
-/* Reads the records that the index may not have. Records of another id with the same hash are
- * passed over. Offsets that the snapshot covers stay in the tail: if the snapshot cannot be
- * restored they are read after all. */
+/* Reads the entity's newest records, which the index may not have yet; read->tail has their
+ * offsets. Skips the records of other entities with the same hash. Offsets that the snapshot covers
+ * are not read, but stay in read->tail in case the snapshot cannot be restored. */
 static void read_newest(struct ac_read *read, struct ps_store *store)
 {
 	uint64_t covered = read->load.has_snapshot ? read->load.snapshot.offset : read->covered;
@@ -201,7 +202,8 @@ static rt_err read_get_last(
 	return RT_OK;
 }
 
-/* Reads the entity's last record separately, for a page that may not include it. */
+/* Finds the entity's last record with an extra read, because the page of events being read may end
+ * before that record. */
 static rt_err read_look_up_end(struct ac_read *read, struct ps_store *store)
 {
 	struct ps_load *load = &read->load;

@@ -21,7 +21,9 @@ struct ac_read {
 	uint32_t tail_count;
 	uint32_t tail_from, tail_read; /* the range of `tail` that the current page has read */
 	struct rt_bytes *tail_records;
-	uint64_t covered; /* if not 0, records in `tail` up to this offset are not needed */
+	/* If not 0, the entity's state already includes its records up to this offset, so those in
+	 * `tail` are not read. */
+	uint64_t covered;
 	/* If not 0, the first page starts after the newest snapshot that had been taken by this
 	 * Unix time. */
 	uint64_t at_time_ms;

@@ -39,7 +39,8 @@ static const struct troupe_command_type *repeat_command_of(
 	return index < 0 ? NULL : &ac_type_aggregate(type)->commands[index];
 }
 
-/* Sets call->content. Returns false, with the call failed, if the payload is malformed. */
+/* Sets call->content, the hash of the payload that tells a retry from a reused command id. Returns
+ * false, with the call failed, if the payload is malformed. */
 static bool repeat_compute_content(
 	struct ac_entity *entity, struct ac_call *call, const struct troupe_command_type *command)
 {
@@ -77,8 +78,9 @@ static void answer_from(struct repeat *repeat, const struct troupe_command_type 
 	}
 	ac_reply_put(call, command == NULL ? NULL : command->reply, record->answer,
 		refused ? why : NULL);
-	/* Report an erased reply, since an empty one would be misread. Process managers and
-	 * schedules are exempt, because they need the outcome to continue. */
+	/* Fail if the stored reply was erased, since the caller would misread an empty reply. Calls
+	 * with `settled`, as from process managers and schedules, still succeed, because they need
+	 * the outcome to continue. */
 	if (record->stripped == PS_STRIPPED_REPLY && !refused && !call->in.settled) {
 		ac_call_fail(call, TROUPE__CODE__CODE_GONE,
 			"the command has taken effect, but its reply was erased since");
@@ -108,7 +110,8 @@ static enum ac_sender_match repeat_compare(const struct ac_call *call,
 		       : match;
 }
 
-/* Returns true if the call's response is set, and false if the record is another sender's. */
+/* Compares the call with a record that may be its earlier attempt. Returns true if this has set the
+ * call's response, and false if the record belongs to another entity, command id or sender. */
 static bool repeat_match(struct repeat *repeat, const struct ps_record *record)
 {
 	struct ac_entity *entity = repeat->entity;
@@ -165,7 +168,8 @@ static bool repeat_take(struct repeat *repeat)
 			lookup->offset);
 		return true;
 	} else if (lookup->err == RT_OK && !lookup->found) {
-		/* Only a search can find nothing: a committed record stays while this node leads. */
+		/* Only a search by command id (offset 0) can find nothing. A read at a known offset
+		 * finds its record, because a committed record stays while this node leads. */
 		RT_ASSERT(lookup->offset == 0);
 		/* The command id is new. Requeue the call ahead of later calls. */
 		call->id_is_new = true;
@@ -199,8 +203,9 @@ static void repeat_work(struct ps_job *job, struct ps_store *store)
 	ps_lookup_run((struct ps_lookup *)job, store);
 }
 
-/* Reads the record at `offset`, or if that is 0 the newest on disk below `below`. The caller keeps
- * the entity from being freed. */
+/* Starts reading the record that an earlier command with this call's command id wrote. Reads at
+ * `offset` or, if that is 0, searches the disk for the newest such record below `below`. The caller
+ * keeps the entity from being freed. */
 static void repeat_read(
 	struct ac_entity *entity, struct ac_call *call, uint64_t offset, uint64_t below)
 {

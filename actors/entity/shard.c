@@ -89,7 +89,8 @@ void ac_host_trim_idle(struct ac_host *host, uint64_t now_ms)
 	while (entity != NULL && tries++ < 4096 &&
 		entity->used_ms + host->passivate_after_ms <= now_ms) {
 		struct ac_entity *next = TAILQ_PREV(entity, ac_uses, use);
-		/* Passivation may write a snapshot, so each KiB of state counts as one more try. */
+		/* `tries` limits the work of one call. Passivation may write a snapshot, so each
+		 * KiB of state counts as much as one more entity. */
 		tries += entity->snapshots.events > 0 ? entity->snapshots.size / 1024 : 0;
 		(void)ac_entity_passivate(entity);
 		entity = next;
@@ -204,7 +205,8 @@ bool ac_shard_refuses_example(
 				       : call->in.after == AC_EXAMPLE_ONLY;
 	if (is_marked && ac_type_declaration(type) != NULL &&
 		ac_example_state(registry, call->in.type) == AC_EXAMPLE_TAKEN) {
-		/* A process manager would retry anything but a refusal forever. */
+		/* Refuse a `settled` command: a process manager would retry any other error
+		 * forever. */
 		ac_call_fail(call,
 			call->in.settled ? TROUPE__CODE__CODE_REFUSED
 					 : TROUPE__CODE__CODE_NOT_FOUND,
@@ -343,7 +345,9 @@ uint64_t ac_shard_append(
 	uint32_t entry;
 	uint8_t *at = ps_round_add(round, shard->index, ps_record_size(head, events), &entry);
 	if (at == NULL) {
-		shard->catalog_term = 0; /* makes the next record carry the catalog mark again */
+		/* The record was not written, so the next one must state how many catalog entries a
+		 * reader of this log needs (catalog_mark.h). */
+		shard->catalog_term = 0;
 		return 0;
 	}
 	ps_record_encode(at, head, events);
@@ -448,7 +452,9 @@ void ac_shard_commit(struct ac_shard *shard, uint64_t upto)
 			ac_repeat_lookup(entity, item.call, item.offset);
 			break;
 		}
-		entity->pending--; /* Only now, because host->confirm may drop the shard. */
+		/* Decrement last: host->confirm may drop the shard, which frees an entity with
+		 * nothing pending. */
+		entity->pending--;
 		ac_entity_update(entity);
 	}
 	forget_indexed(shard);
@@ -469,7 +475,8 @@ static void drop_pending(struct ac_shard *shard, struct ac_calls *dropped, uint6
 			item.entity->pending--;
 		}
 		may_commit |= item.kind == AC_PENDING_RECORD && item.offset <= kept_upto;
-		/* An import writes several records, and only the last holds the call. */
+		/* An import writes several records, and only the last one's item has the call. So
+		 * may_commit accumulates until an item with a call. */
 		if (item.call != NULL) {
 			ac_calls_add(may_commit ? unknown : dropped, item.call);
 			may_commit = false;

@@ -56,13 +56,15 @@ struct ac_counters {
 /* A shard thread's proxies, which represent states that live in workers (proxy.h). */
 struct ac_proxy;
 struct ac_proxies {
-	/* The node's sessions; the only field to set before ac_proxies_init. */
+	/* The workers' sessions with this node. Set only this field before ac_proxies_init. */
 	struct ac_sessions *sessions;
 	TAILQ_HEAD(ac_proxy_list, ac_proxy) due, parked;
-	struct rt_timer sweep; /* retries the parked proxies; runs only while there are some */
+	/* Retries the proxies in the list `parked`; runs only while that list is not empty. */
+	struct rt_timer sweep;
 	struct pr_buffer turn; /* scratch buffer in which a turn is built */
-	/* Optional hook for state checks. It is called after each turn of an entity with events
-	 * (`read` is NULL), and for each single read of a state (`read` is its call). */
+	/* Optional hook that samples states for comparison with a replay (actors/checks). It is
+	 * called after each turn of an entity that has events (`read` is NULL), and for each single
+	 * read of a state (`read` is its call). */
 	void (*sample)(void *arg, struct ac_proxy *proxy, const struct ac_call *read);
 	void *sample_arg;
 	bool given;   /* true if turns were enqueued and wait for ac_sessions_flush */
@@ -92,11 +94,11 @@ struct ac_host {
 	 * it. The call has been rewound; the callback must respond to it or have it handled again,
 	 * on this node or another. It is never called from inside ac_shard_call. */
 	void (*moved)(struct ac_host *host, struct ac_call *call);
-	/* Callback that confirms leadership before sending a response that depends only on the
-	 * state and has no record of its own. Returns true if the response may be sent now. Returns
-	 * false if the callback has taken the call with its response; it later passes the call to
-	 * ac_answer, or rewinds it and has it handled again. The callback may drop the shard or
-	 * commit. If it is NULL, responses are sent at once. */
+	/* Callback that confirms leadership before a response is sent that depends only on the
+	 * state, and has no record of its own. Returns true if the response may be sent now.
+	 * Returns false if the callback has taken over the call; it later sends the response with
+	 * ac_answer, or resets the call and has it handled again. Before it returns, the callback
+	 * may drop the shard or commit its records. If it is NULL, responses are sent at once. */
 	bool (*confirm)(struct ac_host *host, struct ac_shard *shard, struct ac_call *call);
 	/* Optional callback that sees each snapshot as it goes to the store. The snapshot's events
 	 * are committed. The snapshot is borrowed. */
@@ -157,7 +159,7 @@ struct ac_pending {
 struct ac_hold {
 	bool is_on;
 	uint64_t hash;
-	uint64_t until; /* if not 0, the hold ends when this offset is committed */
+	uint64_t until; /* if not 0, the calls stop waiting when this offset is committed */
 	struct ac_calls calls;
 	/* A patch that is being tested and is not in the log yet, or empty. Reads of the entity
 	 * apply it. The bytes are encoded and borrowed. */
@@ -174,7 +176,9 @@ struct ac_shard {
 	uint32_t resets;    /* number of times that the shard's log has been replaced */
 	uint64_t tail;      /* while leading: the last offset assigned to a record */
 	uint64_t committed; /* the last offset that is known to be committed */
-	uint64_t noted;     /* while leading: offset of the last record added to `unindexed` */
+	/* While leading: offset of the last record added to `unindexed`, the list of committed
+	 * records that the index may lack. */
+	uint64_t noted;
 	/* No record after this offset, written or followed here, has timers. */
 	uint64_t timers_offset;
 	struct ac_timers *timers; /* the shard's timers, for use by host->planned */
@@ -198,7 +202,8 @@ struct ac_shard {
 	struct ac_entities leaving;
 	struct ac_dedupe dedupe;
 	struct ac_unindexed unindexed;
-	struct ac_unindexed patches; /* like `unindexed`, for the records of patches */
+	/* The committed patch records that the index on disk may not have yet. */
+	struct ac_unindexed patches;
 	struct ac_hold hold;
 	struct ac_locks *locks; /* hash table of locks, by persistence id (lock.h) */
 	uint32_t lock_count;
@@ -286,7 +291,8 @@ void ac_shard_snapshot_hot(struct ac_shard *shard);
  * then. On a shard that does not lead, this ends the reads that wait. */
 void ac_shard_drop(struct ac_shard *shard, const char *why, uint64_t kept_upto);
 
-/* Tells a leader or follower about a committed patch, before the commit itself. */
+/* Tells a leader or follower that the patch record at `offset` is committed. Call it before
+ * reporting that offset with ac_shard_commit or ac_shard_committed. */
 void ac_shard_note_patch(struct ac_shard *shard, uint64_t offset, const struct ps_record *record);
 
 /* ---- while this node does not lead ---- */
@@ -305,12 +311,14 @@ void ac_shard_reset(struct ac_shard *shard);
  * NULL as `call` for all but the last record. */
 void ac_shard_hold(struct ac_shard *shard, enum ac_pending_kind kind, uint64_t offset,
 	struct ac_entity *entity, struct ac_call *call);
-/* Delivers the call's response through host->answered. Use it also to complete a call that
- * host->confirm has taken. */
+/* Delivers the call's response through host->answered. Use it also to complete a call whose
+ * response the callback host->confirm has held back by returning false. */
 void ac_answer(struct ac_host *host, struct ac_call *call);
-/* Sends a response that depends on committed state, once host->confirm allows it. */
+/* Sends a response that depends on committed state and has no log record of its own. The callback
+ * host->confirm may delay the response, or have the call handled again. */
 void ac_shard_answer(struct ac_shard *shard, struct ac_call *call);
-/* Rewinds a call whose shard was dropped, and passes it to host->moved. */
+/* Passes a call to host->moved, because this node has stopped serving its shard. First discards its
+ * response, so that the call can be handled again from the start. */
 void ac_hand_back(struct ac_host *host, struct ac_call *call);
 
 /* Makes a read wait until its in.after is committed (offset_wait.c). Returns true if the call now

@@ -19,7 +19,8 @@
  * in a different compressed block. */
 #define EVENT_COST_BYTES  4096u
 
-#define AWAITS_RELEASE UINT64_MAX /* a snapshot's offset until its entity is unlocked */
+/* stands in for a snapshot's offset until a transaction releases its lock on the entity */
+#define AWAITS_RELEASE UINT64_MAX
 
 bool ac_snapshot_encode(struct ac_entity *entity)
 {
@@ -85,7 +86,8 @@ static void snapshot_take(struct ac_entity *entity)
 		ac_snapshot_keep(entity, ac_out_piece(out, &out->reply),
 			ac_type_snapshot_version(entity->type));
 	} else {
-		/* Postpone the next attempt, because saving a large state is slow. */
+		/* The entity is deleted, or its state could not be encoded. Postpone the next
+		 * snapshot, because each attempt to encode a large state is slow. */
 		snapshot_count_anew(entity, AC_STATE_BYTES);
 	}
 }

@@ -34,7 +34,7 @@ struct ac_waiter {
 	uint64_t term; /* the shard's term when the read began */
 	uint32_t resets;
 	bool backwards;     /* KIND_EVENTS: return the last events up to upto_seq, newest first */
-	bool stale;         /* served by a shard that does not lead */
+	bool stale;         /* served by a replica that is not the shard's leader */
 	bool waiting, wake; /* `wake`: an event was committed during the read */
 	struct rt_timer timer;
 	LIST_ENTRY(ac_waiter) place;
@@ -43,8 +43,9 @@ struct ac_waiter {
 	struct ac_proxy *proxy; /* replaces `state` for an aggregate that runs in workers */
 	uint64_t seq;
 	uint64_t at_time_ms; /* the time of a past state to read; 0 once upto_seq is known */
-	uint64_t first_ms;   /* time of the first event that was looked at */
-	bool looking;        /* the search for at_time_ms has seen a record */
+	/* time of the first event that the search for at_time_ms saw; for its error message */
+	uint64_t first_ms;
+	bool looking; /* the search for at_time_ms has seen a record */
 };
 
 static void stream_start(struct ac_waiter *waiter);
@@ -395,7 +396,8 @@ static void look_for_time(struct ac_waiter *waiter)
 	}
 	while (ac_read_next(&waiter->read, &cursor, &offset, &bytes)) {
 		if (ps_record_decode(bytes, &record) != RT_OK) {
-			/* The reader thread validated it; the replay reports any error. */
+			/* The reader thread has validated the record; the replay reports any
+			 * error. */
 			continue;
 		}
 		if (!waiter->looking) {

@@ -6,7 +6,8 @@
 #include "runtime/base/array.h"
 #include "runtime/base/assert.h"
 
-#define ROWS_MIN 64u /* an empty ring is freed if it is larger than this */
+/* the ring is freed when it empties, if its capacity is above about this many rows */
+#define ROWS_MIN 64u
 
 static const struct ac_unindexed_row *row_at(const struct ac_unindexed *list, uint32_t i)
 {

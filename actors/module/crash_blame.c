@@ -42,9 +42,9 @@ static uint64_t blame_call_key(const struct pr_call *call)
 	return blame_key(blame_words_key(call), call->type, call->id);
 }
 
-/* Returns a second quarantine key, which omits the entity id, since a route may generate a new id
- * for each attempt. Returns 0 for an existing entity, and for HTTP requests without body or
- * parameters, which all look alike. */
+/* Returns a second key by which a call that crashed the node is recognized. This key omits the
+ * entity id, since an HTTP route may generate a new id for each attempt. Returns 0 for an existing
+ * entity, and for HTTP requests without body or parameters, which all look alike. */
 static uint64_t blame_request_key(const struct pr_call *call, uint64_t seq)
 {
 	return call->content > AC_CONTENT_GIVEN && seq == 0

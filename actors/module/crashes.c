@@ -44,7 +44,9 @@ static bool crash_decode(const uint8_t *note, struct ac_crash *out)
 	       rt_get_le(note, WORD) == rt_hash(note + WORD, AC_CRASH_BYTES - WORD);
 }
 
-/* Returns the newest of the notes that quarantine the key, or NULL. */
+/* Returns the newest crash note for `key`, the hash of the work that was blamed, if that work is
+ * quarantined: at least two notes have the key, and one of them also has `command` unless that is
+ * 0. Returns NULL otherwise. */
 static const struct ac_crash *crashes_find(uint64_t key, uint64_t command)
 {
 	const struct ac_crash *newest = NULL;
@@ -75,7 +77,8 @@ static bool crash_is_newer(const struct ac_crash *one, const struct ac_crash *ot
 					      : one->instance > other->instance;
 }
 
-/* Returns false if the note is already listed, or if the list is full of newer notes. */
+/* Inserts a crash into the list, which is sorted newest first. Returns false if the crash is
+ * already listed, or if the list is full of newer crashes. */
 static bool crashes_insert(const struct ac_crash *crash)
 {
 	uint32_t at = 0;

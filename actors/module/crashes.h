@@ -25,8 +25,9 @@ struct ac_crash {
 	uint64_t time_ms;
 	uint64_t instance; /* random id of the process that crashed */
 	uint64_t build;    /* id of the build (program or module) whose code crashed */
-	/* keys[0] is a hash of what was being worked on. keys[1] is 0 or a broader hash, such as
-	 * the request without its entity id; it counts only between notes whose keys[0] differ. */
+	/* keys[0] is a hash of what the crashing code was working on. keys[1] is 0 or a broader
+	 * hash, such as of the request without its entity id. Two crashes with the same keys[1]
+	 * count towards quarantining that key only if their keys[0] differ. */
 	uint64_t keys[2];
 	uint64_t command; /* hash of the command id */
 	char text[RT_CRASH_TEXT];
@@ -39,10 +40,12 @@ bool ac_crashes_merge(struct rt_bytes notes);
 /* Encodes all notes of the list into `out`, and returns the number of bytes written. */
 size_t ac_crashes_encode(uint8_t out[AC_CRASHES_MAX * AC_CRASH_BYTES]);
 
-/* False while no key is quarantined, so that callers can skip computing keys. */
+/* False while crashes have quarantined nothing, so that callers can skip computing the keys for
+ * ac_crashes_is_quarantined. */
 extern _Atomic bool ac_crashes_any_quarantined;
-/* Returns true if the key is quarantined; `why` then says what happened and what to do. If
- * `command` is not 0, the key counts only if one of its notes has that hash of a command id. */
+/* Returns true if the key, which identifies what a node was working on when it crashed, is
+ * quarantined; `why` then says what happened and what to do. If `command`, the hash of a command
+ * id, is not 0, one of the key's crash notes must also have that hash. */
 bool ac_crashes_is_quarantined(uint64_t key, uint64_t command, struct rt_errinfo *why);
 /* Appends an alert for each quarantined item, as JSON strings, to a comma-separated list. */
 void ac_crashes_add_alerts(struct pr_buffer *list);

@@ -68,7 +68,8 @@ size_t *ac_memory_account(size_t *bytes);
 /* For tests. Once installed by ac_memory_watch, these callbacks see each block that is counted on
  * this thread. Install NULL to remove them. */
 struct ac_memory_watcher {
-	/* `kept` is the number of bytes that realloc carried over from the old block. */
+	/* `took` sees each allocated block, and `gives` each freed block. `kept` is the number of
+	 * bytes that realloc carried over from the old block. */
 	void (*took)(size_t *account, void *block, size_t kept);
 	void (*gives)(size_t *account, void *block);
 };

@@ -1,5 +1,6 @@
-/* out_plans.c - implements troupe_timer_at, troupe_effect and their relatives. plans.c validates
- * the result, as it does a worker's; this file checks only what the packed bytes no longer show. */
+/* out_plans.c - implements troupe_timer_at, troupe_effect and their relatives, which encode a
+ * command's timers and effects as protobuf. plans.c validates the encoded bytes, as it does those
+ * from a worker; this file checks only what cannot be seen after encoding. */
 
 #include "actors/module/out.h"
 #include "actors/module/plans.h"

@@ -42,7 +42,8 @@ struct ac_planning {
 	 * effects. */
 	uint64_t seq;
 	uint64_t time_ms; /* Unix time at which the effects are due */
-	/* Unix time from which a timer's `after` and an effect's `within` count. */
+	/* The Unix time to which durations are added: a timer's delay (`after`), and an effect's
+	 * time limit (`within`). */
 	uint64_t after_ms;
 };
 /* Validates the timers and effects of a packed Outcome, and encodes them for a record into

@@ -89,8 +89,8 @@ void ac_exchange_event(struct troupe_http *http, const char *name);
 void ac_exchange_done(struct troupe_http *http);
 
 /* Sets the 400 response {"error":"validation","field":...,"message":...}. If called more than once,
- * it also lists all invalid fields in "fields". The owner calls it for fields that the body lacks;
- * handlers call it through troupe_http_invalid. */
+ * it also lists all invalid fields in "fields". The code that runs the route calls it for fields
+ * that the body lacks; handlers call it through troupe_http_invalid. */
 void ac_exchange_invalid(struct troupe_http *http, const char *field, const char *message);
 
 #endif

@@ -256,7 +256,8 @@ static struct troupe_event_type rules_event(
 	return (struct troupe_event_type){dot == NULL ? message->name : dot + 1, 1, message, NULL};
 }
 
-/* Returns an aggregate that has only its tables, which follow it in the same allocation. */
+/* Returns an aggregate in which only the tables of commands, queries and events are set. The tables
+ * follow the struct in the same allocation. */
 static struct troupe_aggregate *rules_tables(const struct troupe_rules *rules)
 {
 	size_t command_count = rules->commands->n_methods;

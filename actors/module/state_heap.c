@@ -7,8 +7,9 @@
 #include "proto/json.h"
 #include "runtime/base/hash.h"
 
-#define SLACK_BYTES 192u /* minimum block size; less garbage than this is not collected */
-#define LIST_SHORT  8u   /* a shorter list has no spare capacity, and is copied to grow */
+/* minimum size of a heap block, and the least garbage that is worth a collection */
+#define SLACK_BYTES 192u
+#define LIST_SHORT  8u /* a shorter list has no spare capacity, and is copied to grow */
 #define STACK_BYTES (1u << 20)
 
 struct ac_heap_block {
@@ -99,8 +100,9 @@ static char *heap_pointer_at(const void *field)
 	return pointer;
 }
 
-/* Copies a list to a new array with spare capacity. A collection must leave spare capacity too, or
- * the next append would copy the list again and so trigger the next collection. */
+/* Copies a list to a new array with spare capacity. Garbage collection of the heap must leave spare
+ * capacity too, or the next append would copy the list again and so trigger the next garbage
+ * collection. */
 static void heap_move_list(
 	struct ac_heap *heap, void *field, size_t count, size_t wanted, size_t item_size)
 {

@@ -67,7 +67,8 @@ static rt_err describe_timers(
 
 /* ---- records ---- */
 
-/* Returns true if a timer sent the record's command, which is then never looked up by id. */
+/* Returns true if a timer sent the record's command. Such a record is never looked up by command id
+ * to detect a retry. */
 static bool describe_is_fired(const struct ac_plan *plan, const struct ps_record *record)
 {
 	char prefix[32];
@@ -178,9 +179,9 @@ static rt_err describe_command(
 	const enum ps_sweep_effect effect =
 		ps_sweep_range_effect(&describing->range, offset, record);
 	describing->changes = describing->changes || effect != PS_SWEEP_KEEPS;
-	/* If this record of a deleted entity changes, keep the tombstone until the next sweep. This
-	 * sweep may end the entity's timers, and a timer that is due meanwhile would create the
-	 * entity again. */
+	/* If the sweep changes or removes this record of a deleted entity, keep the tombstone until
+	 * the next sweep. This sweep may end the entity's timers; without the tombstone, a timer
+	 * that fires meanwhile would create the entity again. */
 	if (is_cut && effect != PS_SWEEP_KEEPS && offset < entity->ends) {
 		entity->cut = entity->cut > entity->ends ? entity->ends : entity->cut;
 	}

@@ -22,8 +22,9 @@ void ac_draft_free(struct ac_draft *draft); /* does nothing if `draft` is NULL *
 RT_NODISCARD rt_err ac_draft_take(
 	struct ac_draft *draft, uint64_t offset, struct rt_bytes bytes, struct rt_errinfo *info);
 
-/* Takes an earlier record that needs no change, as it was `before` and `after` its patches. The
- * draft learns which people the record names, and reuses its stand-ins. */
+/* Takes an earlier record that needs no change, as it was `before` and `after` its existing
+ * patches. The draft (the patch being computed) learns which people the record names, and reuses
+ * the pseudonyms that those patches chose. */
 void ac_draft_learn(struct ac_draft *draft, uint64_t offset, const struct ps_record *before,
 	const struct ps_record *after);
 

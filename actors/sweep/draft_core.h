@@ -7,13 +7,14 @@
 #include "proto/metadata.h"
 
 struct draft_text {
-	struct rt_bytes key; /* a hash of the text */
-	uint64_t numbers[2]; /* the two numbers in its stand-in, "erased-N-M" */
+	struct rt_bytes key; /* a hash of the personal value that is being erased */
+	uint64_t numbers[2]; /* N and M in the text's pseudonym, "erased-N-M" */
 };
 
 struct draft_name {
 	struct rt_bytes key;
-	const struct ac_subject *subject; /* NULL if `key` names a field, not a person */
+	/* the person that `key` names; NULL if `key` names a field */
+	const struct ac_subject *subject;
 	bool is_shown;
 };
 
@@ -28,10 +29,13 @@ struct ac_draft {
 	uint64_t first_offset;       /* offset of the entity's first record with events */
 	bool has_expired;            /* the events before first_offset have been removed */
 	struct pr_metadata metadata; /* metadata of the current record */
-	/* For each personal field: the first and the last owner that the entity's events name. */
+	/* For each personal field: the first and the last person whom the entity's events name as
+	 * the field's owner. */
 	struct draft_owner {
 		const struct ac_subject *first, *last;
-		bool known, missed; /* `missed`: a value came before any owner was named */
+		/* `missed`: the field had a value before any event named the person that it belongs
+		 * to */
+		bool known, missed;
 	} * owners;
 	struct ps_pid_table texts, names;
 	struct ac_splices splices;
@@ -50,7 +54,8 @@ struct ac_draft {
 struct draft_visit {
 	struct ac_draft *draft;
 	const struct ps_event *event;
-	/* `json` is the new value; if it is empty, a text is replaced by "erased-N-M". */
+	/* `json` is the field's new value. If it is empty, a string is replaced by a pseudonym of
+	 * the form "erased-N-M". */
 	const char *field, *json;
 	const Troupe__Work__Personal *mark;
 	size_t mark_index;
@@ -66,16 +71,19 @@ void ac_draft_forget_records(struct ac_draft *draft);
  * must start over from the entity's first record. */
 rt_err ac_draft_erase(struct draft_visit visit, struct ac_fields message);
 void ac_draft_erase_metadata(struct ac_draft *draft, const struct ps_record *record);
-/* Replaces the fields that the redaction names. */
+/* Collects the metadata keys whose values the erasure leaves unchanged. They are reported to the
+ * operator, because those values might be personal too. */
 rt_err ac_draft_redact(struct draft_visit visit, struct ac_fields message);
-/* Collects the metadata keys that stay. The operator is told, because they might be personal. */
+/* Collects the metadata keys whose values the erasure leaves unchanged. They are reported to the
+ * operator, because those values might be personal. */
 void ac_draft_note_kept_keys(struct ac_draft *draft);
-/* Loads the owners that the entity's removed events had named. They are stored in its first
- * remaining record or, for a tombstone, in the log of removals. */
+/* Loads the owners (hashes of the people's ids, see owners.h) that the entity's removed events had
+ * named. They are stored in its first remaining record or, for a tombstone, in the log of
+ * removals. */
 void ac_draft_take_owners(struct ac_draft *draft, const struct ps_record *first);
-/* Projections may still hold values of events that retention has removed. So the patch notifies
- * them of the erasure although no record changes, unless an earlier patch has done so since that
- * removal. */
+/* Projections may still hold values of events that retention has removed. So this makes the patch
+ * notify projections of the erasure even if it changes no record, unless an earlier patch has
+ * notified them since those events were removed. */
 void ac_draft_note_expired(struct ac_draft *draft);
 /* From an event that an earlier patch has changed, learns whose data it holds, and which
  * replacement values (stand-ins) that patch chose. */

@@ -220,8 +220,8 @@ void ac_draft_take_owners(struct ac_draft *draft, const struct ps_record *first)
 	const struct rt_bytes owners =
 		entity != NULL && entity->owners.size > 0 ? entity->owners : first->owners;
 	uint64_t id_hash;
-	/* A tombstone with a reply counts too, since the reply may repeat a value of the removed
-	 * history. */
+	/* A history that begins with a tombstone counts as expired too if the tombstone has a
+	 * reply, since the reply may repeat a value of the removed events. */
 	draft->has_expired =
 		first->first_seq > 1 &&
 		(first->boundary == PS_BOUNDARY_BEGINS ||
@@ -372,8 +372,9 @@ void ac_draft_learn_event(struct ac_draft *draft, const struct ps_event *event,
 		const Troupe__Work__Personal *mark = draft->personal.marks[i];
 		struct draft_lesson lesson = {.draft = draft};
 		const struct ac_subject *named;
-		/* Read the owner's id from the patched event, since a redaction may have corrected
-		 * it. If the id is itself personal, it was erased, so use the original. */
+		/* Read the id of the person who owns the field from the patched event (`after`),
+		 * since a redaction may have corrected it. If the id is itself personal, it was
+		 * erased there, so read `before`. */
 		if (mark->by[0] != '\0' &&
 			ac_subjects_read_owner(&draft->plan->subjects, mark,
 				draft_hides_id(draft, mark) ? before : after, &named)) {

@@ -22,8 +22,8 @@ struct ac_fields {
 /* Returns false if the event is protobuf, and this node does not know its message. */
 bool ac_fields_of(const struct ac_registry *registry, const struct ac_type *type,
 	const struct ps_event *event, struct ac_fields *out);
-/* Returns true if the message is protobuf and declares the field, even if it omits an empty
- * value. */
+/* Returns true if the message is protobuf and its descriptor has this field. The field need not be
+ * in the encoded bytes, which omit empty values. */
 bool ac_fields_declare(struct ac_fields message, const char *name);
 
 struct ac_value {

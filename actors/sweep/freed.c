@@ -1,4 +1,5 @@
-/* freed.c - pages through the deleted entities in a shard's log of removals. */
+/* freed.c - serves the query Deleted, which pages through the deleted entities that a shard's
+ * permanent log of removals (removal_log.h) lists. */
 #include "actors/sweep/freed.h"
 
 #include "actors/call/sweep_calls.h"

@@ -9,7 +9,8 @@
 
 #include "actors/entity/shard.h"
 
-/* Reads the next rows of the shard's log of removals on a reader thread, and responds. */
+/* Responds to the query Deleted. A reader thread reads the next rows in which the shard has
+ * recorded what its sweeps removed (removal_log.h). */
 void ac_freed_call(struct ac_shard *shard, struct ac_call *call);
 
 #endif

@@ -35,10 +35,11 @@ static bool process_gets_event(
 	return false;
 }
 
-/* Returns true if the process manager has stored the outcome of the command at `offset`. Its
- * checkpoint cannot tell, because the checkpoint also passes runs that have not ended. Up to the
- * offsets in `answered`, every command of a run had a stored outcome. A run may have sent a command
- * since `answered` was read, so records that were committed later never count. */
+/* Returns true if the process manager has stored the outcome of the command at `offset`, which it
+ * sent for the event at `trigger`. The checkpoint cannot tell, because it also passes runs that
+ * have not ended. `answered` has an offset per shard: when it was read, the runs of all events up
+ * to there had stored all their commands' outcomes. A run may have sent a command since, so the
+ * result is false for records that were committed later. */
 static bool process_has_outcome(const struct ac_plan *plan, const Troupe__Sweeps__Process *process,
 	uint64_t offset, struct pr_shard_offset trigger)
 {

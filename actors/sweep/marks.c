@@ -45,7 +45,8 @@ void ac_marks_done(struct ac_marks *marks)
 static void marks_merge(const struct ac_marks *marks, struct ac_marked_type *out)
 {
 	struct ac_personal *all = &out->personal;
-	/* An older release of a worker may run again, so its markers count until it is dropped. */
+	/* An older release of a worker may run again, so the fields that it declares as personal
+	 * count as such until the release is dropped. */
 	const bool is_module = ac_release_newest(marks->registry, out->name) == NULL;
 	size_t kept = 0;
 	ac_personal_merge(all, ac_type_personal(out->type), is_module);

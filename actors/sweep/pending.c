@@ -64,7 +64,8 @@ bool ac_pending_may_be_copy(struct ac_plan *plan, const struct ps_timer *row)
 		       (row->to.size > 0 && pending_has_mark(plan, row, false)));
 }
 
-/* Sets *out to true if the entity itself wrote the row after its newest patch. */
+/* Sets *out to true if the entity itself wrote the timer row, and did so after the entity's newest
+ * patch. */
 static rt_err pending_is_newer(struct ac_plan *plan, const struct ps_timer_row *row,
 	const struct ac_plan_touched *entity, bool *out)
 {
@@ -81,8 +82,9 @@ static rt_err pending_is_newer(struct ac_plan *plan, const struct ps_timer_row *
 	return RT_OK;
 }
 
-/* Sets *out to true if the history that requested the effect is gone, so that the owner of its data
- * is unknown. The entity's id may have been reused since. */
+/* Sets *out to true if the events of the entity that requested the effect have been removed, so
+ * that it is unknown whose personal data the effect holds. A new entity may have reused the id
+ * since. */
 static rt_err pending_is_orphan(struct ac_plan *plan, const struct ps_timer *effect, bool *out)
 {
 	struct ps_offsets first = {.max = 1};
@@ -148,8 +150,9 @@ static rt_err pending_walk_rows(struct ac_plan *plan, struct rt_bytes pid)
 	return own.err;
 }
 
-/* A schedule may address an entity of any shard, so only an erasure's second sweep checks
- * schedules. A deleted entity's timers are skipped, because they end with its history. */
+/* Checks the pending timers, effects and schedules for the sweep. A schedule may address an entity
+ * of any shard, so schedules are checked only in an erasure's second sweep, the one for sagas'
+ * runs. A deleted entity's timers are skipped, because they end with its history. */
 rt_err ac_pending_survey(struct ac_plan *plan)
 {
 	const struct ac_plan_touched *entity;

@@ -15,12 +15,12 @@ struct ac_plan;
 /* Returns the persistence id that a timer, an effect or a schedule is for, or empty bytes for any
  * other row. The row's `pid` must be set. */
 struct rt_bytes ac_pending_entity_of(const struct ps_timer *row);
-/* Returns true if the row may hold personal data: an HTTP request, arguments or personal
- * metadata. */
+/* Returns true if the timer row may hold personal data: an effect's HTTP request, a command's
+ * arguments, or metadata that is marked as personal. */
 bool ac_pending_has_values(struct ac_marks *marks, const struct ps_timer *row);
-/* Returns true if the row may hold the subjects' values outside their entities. That applies to a
- * transaction's lock, and to an effect or schedule for a type with personal fields of their
- * kind. */
+/* Returns true if the row may hold a copy of personal data of the people being erased (the
+ * subjects), outside their entities. That applies to a transaction's lock, and to an effect or
+ * schedule for a type that has personal fields for that kind of subject. */
 bool ac_pending_may_be_copy(struct ac_plan *plan, const struct ps_timer *row);
 /* Sets plan->counts.pending and plan->pending_why, once the log is surveyed. Blocks on the disk. */
 RT_NODISCARD rt_err ac_pending_survey(struct ac_plan *plan);

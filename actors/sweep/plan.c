@@ -1,4 +1,5 @@
-/* plan.c - reads the log in steps for a plan's two phases, survey and describe. */
+/* plan.c - reads a shard's log in steps for the two phases of planning a sweep: the survey finds
+ * the affected entities, and the describe phase lists the records to remove. */
 #include "actors/sweep/plan.h"
 
 #include <inttypes.h>

@@ -25,35 +25,46 @@
 
 #define AC_PLAN_BYTES  (32u << 20)
 /* A carry command restates an entity's state in new events, so that older events can be removed. An
- * entity gets one once it has an event older than its rule's keep_ms / AC_CARRY_SHARE. */
+ * entity is sent a carry command once it has an event older than keep_ms / AC_CARRY_SHARE, where
+ * keep_ms is the retention period of its type. */
 #define AC_CARRY_SHARE 4u
 
-/* What the survey has found out about an entity that is deleted or has a retention rule. */
+/* What the first phase of planning a sweep (ac_plan_survey) has found out about an entity that is
+ * deleted or has a retention rule. */
 struct ac_plan_entity {
 	struct rt_bytes pid;
 	const Troupe__Sweeps__Rule *rule; /* NULL if its type has no retention rule */
 	uint64_t seq;                     /* sequence number of its last event */
-	uint64_t cut;           /* its records below this offset are to be removed; 0 if none is */
-	uint64_t cut_seq;       /* if `cut` is at a carry: the first sequence number that stays */
-	uint64_t ends;          /* the offset of its tombstone, or 0 */
-	uint64_t first_ms;      /* time of its oldest event after its last carry, or 0 */
-	uint64_t last_ms;       /* time of its last event that is not a carry, or 0 */
-	struct rt_bytes owners; /* malloc'd: the latest owners of its personal data (owners.h) */
-	bool is_awaited;        /* an unfinished saga needs records that were due for removal */
+	/* the entity's records below this offset are to be removed; 0 if none is */
+	uint64_t cut;
+	/* if `cut` is at a carry command's record: the first sequence number that stays */
+	uint64_t cut_seq;
+	uint64_t ends;     /* the offset of the entity's tombstone, or 0 */
+	uint64_t first_ms; /* time of its first event since its last carry command, or 0 */
+	/* time of the entity's last event that is not from a carry command, or 0 */
+	uint64_t last_ms;
+	/* malloc'd: hashed ids of the people whose personal data it last held (owners.h) */
+	struct rt_bytes owners;
+	bool is_awaited; /* an unfinished saga needs records that were due for removal */
 };
 
 /* An entity that has a recent patch, or that this erasure or redaction is about. */
 struct ac_plan_touched {
 	struct rt_bytes pid;
 	uint64_t patched, patched_ms; /* offset and time of its newest patch, or 0 */
-	uint64_t named;         /* its last offset with events, if it has data to patch; or 0 */
-	uint64_t checked;       /* its records up to this offset need no further patch */
-	struct ac_pin *pin;     /* malloc'd if it has a run that has not ended; or NULL */
-	struct rt_bytes owners; /* malloc'd: whose data its tombstone holds (owners.h) */
-	/* True if it has a patch for the people or the entity that this request names. */
+	/* offset of the entity's last record with events, if the entity has data to patch; or 0 */
+	uint64_t named;
+	uint64_t checked; /* the entity's records up to this offset need no further patch */
+	/* malloc'd if the entity has a saga run that has not ended; else NULL */
+	struct ac_pin *pin;
+	/* Malloc'd: the people whose personal data the entity's tombstone holds (owners.h). */
+	struct rt_bytes owners;
+	/* True if the entity has a patch for the people or the entity that this erasure or
+	 * redaction names. */
 	bool is_ours;
 	uint64_t events; /* number of its events that this sweep changes */
-	uint64_t told;   /* offset of its newest patch that counts for `is_ours` */
+	/* offset of its newest patch for the people or the entity that the request names */
+	uint64_t told;
 	bool is_changed, is_spared;
 	bool was_changed; /* a record with data to patch has been patched before */
 };
@@ -72,8 +83,8 @@ struct ac_plan {
 	uint64_t next; /* the offset at which the next step begins; 0 before the first */
 	uint64_t upto; /* the last record that is old enough to be swept */
 	struct ps_pid_table entities;
-	/* To save memory, an entity is swept only if these bits of its hash match the request's
-	 * id. */
+	/* Limits the sweep to a subset of the entities, to save memory: those whose hash equals
+	 * request->id in these bits. 0 selects all entities. */
 	uint64_t mask;
 	/* For each process manager: the first record with an event that it has not handled, and the
 	 * first with a command that it may send again; 0 if there is none. */
@@ -82,18 +93,25 @@ struct ac_plan {
 	} * stops;
 	struct ac_sagas sagas;
 	char awaited_why[RT_ERRINFO_TEXT];
-	char *missed_by; /* a subscription that misses removed events, or NULL; in `request` */
+	/* The name of a subscription that has not read some of the removed events, or NULL. Points
+	 * into `request`. */
+	char *missed_by;
 	struct ac_subjects subjects;
 	struct ps_pid_table touched;
 	uint64_t patched; /* offset of the newest patch for the same people or redacted entity */
-	bool is_partial;  /* the sweep or its counts leave out some entities or events */
-	bool logs;        /* AC_FEATURE_REMOVALS is on, so removals are logged */
+	/* The sweep, or the counts that it reports, omit some entities or events. */
+	bool is_partial;
+	bool logs; /* AC_FEATURE_REMOVALS is on, so removals are logged */
 	struct ac_removals removals;
-	/* True if the log has rows that have ended, such as those of sent effects, which may hold
-	 * the values to be erased even if no entity does. */
+	/* True if the log has rows in the timer format that are no longer pending, such as those of
+	 * sent effects. They may hold the values to be erased even if no entity does. */
 	bool has_old_rows;
-	struct pr_buffer kept_keys;  /* Shard.metadata; it outlives ac_plan_done */
-	char *copies[AC_COPIES_MAX]; /* Shard.copies, malloc'd; they outlive ac_plan_done */
+	/* The metadata keys that the erasure or redaction leaves in changed events, for the report
+	 * (Shard.metadata). The buffer outlives ac_plan_done. */
+	struct pr_buffer kept_keys;
+	/* For the report's field Shard.copies: copied entities, as KIND/ID, whose original is a
+	 * person being erased. The strings are malloc'd, and outlive ac_plan_done. */
+	char *copies[AC_COPIES_MAX];
 	size_t copy_count;
 	char pending_why[RT_ERRINFO_TEXT];
 	struct ac_replaced replaced;
@@ -104,10 +122,12 @@ struct ac_plan {
 	struct rt_errinfo info;
 };
 
-/* Each call does one step of its phase, and returns RT_E_AGAIN while steps remain. */
+/* The two phases of planning a sweep: survey the shard's log, then describe what to remove. Each
+ * call does one step, and returns RT_E_AGAIN while steps remain. */
 RT_NODISCARD rt_err ac_plan_survey(struct ac_plan *plan);
 RT_NODISCARD rt_err ac_plan_describe(struct ac_plan *plan);
-/* Extends a finished survey up to the offset `committed`. */
+/* Lets a finished survey (ac_plan_survey) continue over newer records, up to the offset
+ * `committed`. */
 void ac_plan_extend(struct ac_plan *plan, uint64_t committed);
 /* Frees everything except the data for the shard's report, such as plan->sagas. */
 void ac_plan_done(struct ac_plan *plan);
@@ -118,9 +138,9 @@ const char *ac_plan_find_reader(
 	const struct ac_plan *plan, uint64_t offset, const struct ps_record *record);
 const char *ac_plan_find_sender(
 	const struct ac_plan *plan, uint64_t offset, const struct ps_record *record);
-/* Returns true if a subscription, an outlet or a projection has not read this tombstone or patch
- * yet. Consumers that the sweep does not wait for (`passed_over`) count only if `by_anybody` is
- * true. */
+/* Returns true if a subscription, an outlet or a projection has not yet read the tombstone or patch
+ * at `offset`. Consumers that the sweep does not wait for (`passed_over`) are ignored unless
+ * `by_anybody` is true. */
 bool ac_plan_is_unread_notice(
 	const struct ac_plan *plan, uint64_t offset, struct rt_bytes pid, bool by_anybody);
 /* Returns true for a recorded step in the built-in aggregate AC_JOURNAL_TYPE that is no longer
@@ -130,18 +150,19 @@ bool ac_plan_is_old_step(
 /* Returns true if the entity is deleted, and the sweep removes its history. */
 bool ac_plan_ends_history(const struct ac_plan *plan, struct rt_bytes pid);
 
-/* Counts an entity that the sweep skips although work is due. Keeps the first reason for the
- * report. */
+/* Counts an entity that the sweep skips although it has data to remove or change. `format` gives
+ * the reason; only the first reason is kept for the sweep's report. */
 void ac_plan_spare(struct ac_plan *plan, struct rt_bytes pid, const char *format, ...)
 	__attribute__((format(printf, 3, 4)));
 
 /* ---- for survey.c and describe.c ---- */
 
-/* Notes in plan->stops which consumers need the record. */
+/* Notes in plan->stops, for each process manager, whether this is the first record that it still
+ * needs: one with an event that it has not handled, or a command that it may send again. */
 void ac_plan_note_stops(struct ac_plan *plan, uint64_t offset, const struct ps_record *record);
-/* Returns a consumer that may still need this type's records surveyed so far, or NULL. Considers
- * the consumers that the sweep waits for or, with `passed_over`, only those that it does not wait
- * for. */
+/* Returns a consumer that may still need some of this type's records that the plan has scanned so
+ * far, or NULL. If `passed_over` is false, considers only the consumers that the sweep waits for;
+ * if true, only those that it does not wait for. */
 const Troupe__Sweeps__Process *ac_plan_find_holder(
 	const struct ac_plan *plan, struct rt_bytes type, bool passed_over);
 void ac_plan_spare_for(

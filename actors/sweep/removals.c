@@ -1,5 +1,5 @@
-/* removals.c - records what a sweep removes, as rows of the shard's log of removals and of the meta
- * group's tables. */
+/* removals.c - records what a sweep removes. The entries become rows of the shard's log of removals
+ * (actors/system/removal_log.h), and rows of tables in the meta group. */
 #include "actors/sweep/removals.h"
 
 #include <inttypes.h>
@@ -11,12 +11,15 @@
 #include "persistence/sweep/patch.h"
 #include "proto/buffer_fields.h"
 
-#define ENTRY_BYTES   (256u << 10) /* an entry of this size is closed, and a new row begins */
-/* Once a sweep's entries exceed this size, further patches stay until the next sweep. */
+/* at this size, an entry of the log of removals is closed and the next begins */
+#define ENTRY_BYTES   (256u << 10)
+/* Once a sweep's entries for the log of removals exceed this size, it leaves the remaining patch
+ * records in the shard's log, for the next sweep. */
 #define PATCHES_BYTES (16u << 20)
 #define KEY_BYTES     (PS_PID_MAX + 40u)
-/* Each shard may queue AC_OWNERS_MAX / (shards + ROW_SHARE) deleted entities for erasure, so that
- * its row fits in one call even with few shards. */
+/* Each shard may queue AC_OWNERS_MAX / (shards + ROW_SHARE) deleted entities whose data in other
+ * entities must be erased. Adding ROW_SHARE keeps one shard's list small enough for one call, even
+ * with few shards. */
 #define ROW_SHARE     3u
 #define HORIZON       1u /* field number in the message Horizons */
 
@@ -27,7 +30,9 @@ enum {
 };
 
 struct removals_horizon {
-	struct rt_bytes key; /* the kind of loss as a digit, followed by the type */
+	/* the kind of removal (Troupe__Removals__Loss) as a digit, followed by the aggregate
+	 * type */
+	struct rt_bytes key;
 	uint64_t offset, time_ms;
 };
 
@@ -163,7 +168,8 @@ static void removals_move_items(struct pr_buffer *entry, unsigned field, struct 
 	pr_buffer_clear(items);
 }
 
-/* Closes the current entry, and adds it as a row, if it has at least `least` bytes. */
+/* If the entry being built for the log of removals has at least `least` bytes, completes it and
+ * adds it as a row. Otherwise does nothing. */
 static void removals_end_entry(struct ac_plan *plan, size_t least)
 {
 	struct ac_removals *removals = &plan->removals;
@@ -252,8 +258,8 @@ bool ac_removals_add_patch(struct ac_plan *plan, uint64_t offset, const struct p
 	}
 	Troupe__Patch *patch = ps_patch_unpack(record);
 	removals_raise(plan, TROUPE__REMOVALS__LOSS__LOSS_PATCH, record->pid, offset);
-	/* Log even a patch that changes no record: a restore needs it to suspend the timers of its
-	 * entity. */
+	/* Add even a patch that changes no record to the log of removals: a restore needs the patch
+	 * to suspend the timers of its entity. */
 	if (patch != NULL && !patch->follows_deletion) {
 		bare.records = patch->records;
 		bare.n_records = patch->n_records;

@@ -17,16 +17,21 @@
 struct ac_plan;
 
 struct ac_removals {
-	struct ps_pid_table horizons; /* how far removals have reached, by kind of loss and type */
-	bool has_moved;               /* an item of `horizons` is new or higher */
-	/* The Entry (removal_log.proto) that is being built: encoded, without the two lists
-	 * below. */
+	/* the highest offset that sweeps have removed, for each kind of removal (Loss in
+	 * removal_log.proto) and aggregate type */
+	struct ps_pid_table horizons;
+	/* an item of `horizons` was added or raised, so they must be stored again */
+	bool has_moved;
+	/* The entry of the log of removals that is being built (Entry in removal_log.proto):
+	 * encoded, without the two lists below. */
 	struct pr_buffer entry;
 	struct pr_buffer deleted, offsets; /* packed items of Entry.deleted and Entry.offsets */
-	/* The finished rows, each encoded as the `timers` field of a record. */
+	/* The finished entries of the log of removals. They are stored as timer rows, so each is
+	 * encoded as the `timers` field of a record. */
 	struct rt_byte_list rows;
-	size_t bytes; /* total size of the finished entries */
-	/* How many deleted entities are queued for an erasure of their data in other entities. */
+	size_t bytes; /* total size of the finished Entry messages in `rows` */
+	/* The number of deleted entities whose personal fields in other entities' events are queued
+	 * for erasure. */
 	uint32_t owner_count;
 	struct ps_pid_table notes; /* struct ac_removal_note */
 };
@@ -38,24 +43,28 @@ struct ac_removal_note {
 	struct pr_buffer value; /* if empty, the current time is stored as the value */
 };
 
-/* Reads the shard's horizons: how far earlier removals have reached. Blocks on the disk. */
+/* Reads the shard's horizons: for each aggregate type and kind of removal, the log offset and time
+ * that earlier removals have reached. Blocks on the disk. */
 RT_NODISCARD rt_err ac_removals_load(struct ac_plan *plan);
 void ac_removals_done(struct ac_removals *removals);
 
 /* Notes that the sweep removes or changes data of the entity's type. The sweep status uses this to
- * list the projections that may still hold that data because they were not notified. */
+ * list the projections that were not notified of the removal, and so may still hold that data. */
 void ac_removals_note_type(struct ac_plan *plan, struct rt_bytes pid, bool changed);
-/* Notes a deleted entity whose personal fields in other entities must be erased, if there can be
- * any. Pass tombstones in offset order. Returns true while that erasure needs the tombstone. */
+/* Notes a deleted entity, such as a customer, if other entities can hold personal fields about it,
+ * which must then be erased. Pass tombstones in offset order. Returns true while that erasure needs
+ * the tombstone. */
 bool ac_removals_note_owner(struct ac_plan *plan, uint64_t offset, struct rt_bytes pid);
-/* Logs the removal of the record's events. `is_history` means that they are a deleted entity's. */
+/* Adds to the log of removals the people (`owners`) whose personal data the deleted entity held,
+ * because the events that name them are being removed. `offset` is that of the entity's
+ * tombstone. */
 void ac_removals_add_events(
 	struct ac_plan *plan, uint64_t offset, const struct ps_record *record, bool is_history);
-/* Stores in the log of removals whose personal data the tombstone at this offset holds, because the
- * history that names these people is removed. */
+/* Records in the log of removals which people (`owners`) have personal data in the tombstone at
+ * this offset. This is needed because the sweep removes the history that names these people. */
 void ac_removals_add_owners(struct ac_plan *plan, uint64_t offset, struct rt_bytes owners);
-/* Adds a patch's removal to the log of removals. Returns false if the patch must stay until the
- * next sweep. */
+/* Records in the log of removals (removal_log.h) that the sweep removes this patch record. Returns
+ * false if the patch must stay until the next sweep. */
 bool ac_removals_add_patch(struct ac_plan *plan, uint64_t offset, const struct ps_record *record);
 /* Completes plan->removals.rows. */
 void ac_removals_conclude(struct ac_plan *plan);

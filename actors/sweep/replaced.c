@@ -110,8 +110,8 @@ enum ac_replaced_verdict ac_replaced_judge(
 	if (lacked.from > lacked.upto) {
 		return AC_REPLACED_ALREADY;
 	}
-	/* An old SweepRange covers only offsets before its own record. So the range that is being
-	 * built covers all of these from open_from on. */
+	/* An old SweepRange covers only offsets before its own record, and the new range includes
+	 * that record. So the new range covers `lacked` if that begins at or after open_from. */
 	*(lacked.from >= open_from ? &replaced->kept_unless_written : &replaced->kept) = offset;
 	return lacked.from >= open_from ? AC_REPLACED_IF_WRITTEN : AC_REPLACED_NOT;
 }

@@ -24,14 +24,15 @@ struct ac_replaced {
 	struct ac_old_sweep {
 		uint64_t offset;
 		uint64_t first; /* for a SweepEnd, its sweep's first offset; 0 for a SweepRange */
-		/* Encloses the offsets that this record covers and no later sweep does; from > upto
-		 * if there are none. */
+		/* An interval around the log offsets that this sweep record describes and that no
+		 * later sweep describes again; from > upto if there are none. */
 		struct ac_interval needed;
 	} * records; /* in offset order */
 	size_t count;
 	struct ac_intervals described; /* offsets that the new sweep's ranges cover so far */
-	/* Offsets of the last old SweepRange that stays in any case, and of the last that stays
-	 * unless the range being built (the "open" range) is written. */
+	/* `kept` is the offset of the last earlier SweepRange record that the new sweep cannot
+	 * remove. `kept_unless_written` is that of the last one that it can remove only if it
+	 * writes the range that it is building (the "open" range). */
 	uint64_t kept, kept_unless_written;
 };
 
@@ -42,16 +43,19 @@ void ac_replaced_done(struct ac_replaced *replaced);
 
 enum ac_replaced_verdict {
 	AC_REPLACED_NOT,
-	/* The record is superseded if the range being built is written. That alone is no reason to
-	 * write the range. */
+	/* The earlier sweep's record is superseded only if the new sweep writes the range of
+	 * offsets that it is building. Superseding the record is not by itself a reason to write
+	 * that range. */
 	AC_REPLACED_IF_WRITTEN,
 	AC_REPLACED_ALREADY
 };
-/* Returns whether the earlier sweep's record at `offset` is superseded. Call it in offset order.
- * The range that the new sweep is building begins at open_from, and contains the record. */
+/* Returns whether the new sweep supersedes the record at `offset`, which an earlier sweep wrote.
+ * Call it in offset order. `open_from` is the first offset of the range that the new sweep is
+ * building, which contains that record. */
 enum ac_replaced_verdict ac_replaced_judge(
 	struct ac_replaced *replaced, uint64_t offset, uint64_t open_from);
-/* Closes the open range. `written` says whether it goes into the log or is dropped. */
+/* Ends the range of offsets that the new sweep is building. `written` says whether the range goes
+ * into the log or is dropped. */
 void ac_replaced_end_range(
 	struct ac_replaced *replaced, const struct ps_sweep_range *range, bool written);
 

@@ -97,8 +97,9 @@ static void task_end(struct task *task)
 	*task = (struct task){.retention = task->retention};
 }
 
-/* Sends the command that is due, or ends the task. A deletion expects the surveyed sequence number,
- * so it fails if the entity is no longer idle. */
+/* Sends the entity the deletion or carry command that its retention rule requires, or else ends the
+ * task. A deletion expects the sequence number that the sweep's scan saw, so it fails if the entity
+ * is no longer idle. */
 static void task_command(struct task *task)
 {
 	struct ac_plan *plan = task->retention->plan;

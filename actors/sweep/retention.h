@@ -15,10 +15,11 @@
 
 struct ac_retention;
 
-/* Starts the work. `done` runs once it is over, and never inside this call. */
+/* Starts to apply the retention rules to the plan's entities. `done` runs once that has finished,
+ * and never inside this call. */
 struct ac_retention *ac_retention_start(struct ac_plan *plan, const struct ac_request_port *port,
 	void (*done)(void *arg), void *arg);
-/* Cancels what is left of the work. Does nothing if `retention` is NULL. */
+/* Cancels the remaining retention work, and frees `retention`. Does nothing if it is NULL. */
 void ac_retention_free(struct ac_retention *retention);
 
 #endif

@@ -1,5 +1,6 @@
 /*
- * rewrites.c - takes each entity through these stages, while its calls wait.
+ * rewrites.c - patches entities for an erasure or a redaction. Each entity passes through these
+ * stages while its calls wait. TRYING tests that the patched history still replays.
  *
  *   QUIETING --> READING --> TRYING --> WRITING --> COMMITTING
  */
@@ -14,7 +15,8 @@
 
 #define POLL_MS    1u
 #define RETRY_MS   20u
-#define PATIENT_MS 30000u /* timeout for an entity to become idle and be read */
+/* how long to wait for an entity's calls to end and for its history to be read */
+#define PATIENT_MS 30000u
 #define PAGE_BYTES (256u * 1024u)
 
 enum rewrite_stage {
@@ -35,7 +37,9 @@ struct ac_rewrites {
 	struct ac_rewrites_options options;
 	struct rt_timer timer;
 	size_t cursor;
-	struct rt_bytes unserved; /* the last type that had no worker to replay a patched history */
+	/* the last aggregate type for which no worker could test that a patched history still
+	 * replays */
+	struct rt_bytes unserved;
 
 	enum rewrite_stage stage;
 	struct ac_plan_touched *entity;
@@ -65,7 +69,8 @@ static void rewrite_clear(struct ac_rewrites *rewrites)
 	rewrites->trial = rewrites->options.shard->hold.trial = (struct rt_bytes){0};
 }
 
-/* End the hold last: a call that it releases may drop the shard, which frees `rewrites`. */
+/* Finishes the current entity's rewrite. ac_hold_end, which lets the entity's waiting calls run,
+ * must come last: such a call may drop the shard, which frees `rewrites`. */
 static void rewrite_end(struct ac_rewrites *rewrites)
 {
 	rewrites->entity->checked = rewrites->options.shard->tail;
@@ -193,7 +198,8 @@ static rt_err rewrite_take_page(struct ac_rewrites *rewrites, struct ac_read *re
 	uint64_t offset;
 	RT_TRY(read->load.err == RT_E_AGAIN ? RT_E_FULL : read->load.err);
 	for (size_t cursor = 0; ac_read_next(read, &cursor, &offset, &bytes);) {
-		if (offset > rewrites->offset) { /* The tail may repeat indexed records. */
+		/* Skip a record that came twice: from the index, and as not yet indexed. */
+		if (offset > rewrites->offset) {
 			rewrites->offset = offset;
 			RT_TRY(ac_draft_take(rewrites->draft, offset, bytes, &read->load.info));
 		}

@@ -10,7 +10,8 @@
 #include "runtime/base/assert.h"
 #include "runtime/base/hash.h"
 
-/* The Bloom filters of all shards must fit into one call. With eight bytes for each entity, the
+/* Each shard reports the entities that an erasure changes as a Bloom filter, so that their runs can
+ * be found. The filters of all shards must fit into one call. With eight bytes for each entity, the
  * false positive rate is 1 in 10^10. */
 #define FILTERS_BYTES (128u << 10)
 #define FILTER_LEAST  64u
@@ -18,7 +19,7 @@
 #define FILTER_PROBES 16u
 
 struct sagas_run {
-	struct rt_bytes name; /* name of the run's Head row */
+	struct rt_bytes name; /* name of the run's main stored row (the message Head) */
 	bool has_ended;
 };
 
@@ -30,7 +31,8 @@ struct pin_search {
 	struct ac_pin *pin;
 };
 
-/* Notes the name in a checkpoint whose row is named by an alias. */
+/* Visits a process manager's checkpoint row. If the row's name is an alias, because the real name
+ * is not valid in a row's name, adds the real name from the checkpoint to sagas->aliased. */
 static bool sagas_visit_own(void *arg, const struct ps_timer_row *row)
 {
 	struct ac_sagas *sagas = arg;
@@ -137,8 +139,8 @@ static size_t filter_bit(const ProtobufCBinaryData *filter, uint64_t hash, uint3
 	return rt_hash_mix(rt_hash_mix(hash) + probe) % (8 * filter->len);
 }
 
-/* If the erasure's first sweep has reported the entity as changed, returns the report of the
- * entity's shard. Otherwise returns NULL. */
+/* An erasure has two sweeps, and in the first each shard reports the entities that it has changed.
+ * Returns the report that includes this entity, or NULL if there is none. */
 static const Troupe__Sweeps__Changed *sagas_find_change(
 	const struct ac_plan *plan, struct rt_bytes pid)
 {
@@ -163,9 +165,10 @@ bool ac_sagas_have_changed(const struct ac_plan *plan, struct rt_bytes pid)
 	return sagas_find_change(plan, pid) != NULL;
 }
 
-/* Builds the Bloom filter of the entities that the erasure has changed, by which the second sweep
- * finds their runs. It includes entities that could not be changed yet, so that their runs are
- * listed at once, and entities that a restore erased without a patch. */
+/* Builds a Bloom filter of the entities that the erasure has changed. The erasure's second sweep
+ * uses it to find the saga runs of these entities. It also includes entities that could not be
+ * changed yet, so that their runs are listed at once, and entities that a restore erased without a
+ * patch. */
 static void sagas_report_changed(struct ac_plan *plan)
 {
 	Troupe__Sweeps__Changed *changed = &plan->sagas.changed;
@@ -196,8 +199,8 @@ static void sagas_report_changed(struct ac_plan *plan)
 /* ---- runs that may hold old values ---- */
 
 /* Returns true if a run's stored operation may hold erased values, because it addressed an entity
- * before that entity was patched. The clocks of two leaders may differ, so this compares the
- * outcome's offset as well as the time. */
+ * before the erasure patched that entity. "Before" is judged by time and, in the same shard, also
+ * by the offset of the operation's outcome, because the clocks of two leaders may differ. */
 static bool sagas_op_holds(const struct ac_plan *plan, const Troupe__Rows__Op *op)
 {
 	struct ac_op_targets targets;
@@ -223,7 +226,8 @@ static bool sagas_row_holds(const struct ac_plan *plan, const struct ac_stored_r
 	return holds;
 }
 
-/* Returns true if the run has ended and stores no operations, result or error, as after a skip. */
+/* Returns true if the run's main row (Head) says that the run has ended, and stores no operations,
+ * result or error, as after an operator has skipped the run. */
 static bool sagas_head_is_bare(const Troupe__Rows__Head *head)
 {
 	return head != NULL && head->state == TROUPE__ROWS__STATE__STATE_ENDED &&

@@ -33,11 +33,16 @@ struct ac_pin {
 	char process[PR_ID_MAX + 1];
 };
 
-struct ac_sagas {                    /* must be zeroed before use */
-	bool has_rows;               /* the shard has had runs or watches */
-	bool has_copies;             /* some row in the log may hold a changed value */
-	struct ps_pid_table runs;    /* the runs that own such rows and are still stored */
-	struct rt_byte_list aliased; /* names of the process managers that rows know by an alias */
+struct ac_sagas {      /* must be zeroed before use */
+	bool has_rows; /* the shard has had runs or watches */
+	/* some saga row in the log may hold a copy of a value that the erasure has changed */
+	bool has_copies;
+	/* the runs that are still stored, and whose rows may hold a value that was erased or
+	 * redacted */
+	struct ps_pid_table runs;
+	/* names of the process managers whose runs are stored under an alias
+	 * (ac_run_process_in_rows) */
+	struct rt_byte_list aliased;
 
 	/* These fields go into the shard's response to the sweep's Status query. */
 	Troupe__Sweeps__Changed changed;
@@ -46,8 +51,9 @@ struct ac_sagas {                    /* must be zeroed before use */
 	size_t named_count;
 };
 
-/* These three functions block on the disk. _find_run finds an unfinished run that was triggered
- * below the offset `before`. _find_watch finds a watch for events below `before_seq`. */
+/* These three functions block on the disk. ac_sagas_find_run finds an unfinished run that was
+ * triggered by an event of the entity `pid` below the offset `before`. ac_sagas_find_watch finds a
+ * watch for that entity's events below the sequence number `before_seq`. */
 RT_NODISCARD rt_err ac_sagas_load(struct ac_plan *plan);
 RT_NODISCARD rt_err ac_sagas_find_run(
 	struct ac_plan *plan, struct rt_bytes pid, uint64_t before, struct ac_pin *out);
@@ -56,9 +62,12 @@ RT_NODISCARD rt_err ac_sagas_find_watch(
 
 /* Returns true if the first of an erasure's two sweeps has reported the entity as changed. */
 bool ac_sagas_have_changed(const struct ac_plan *plan, struct rt_bytes pid);
-/* Examines the rows of runs that a record sets or clears, in the second sweep of an erasure. */
+/* Examines the stored rows of process managers' runs that a record sets or clears. Called in the
+ * second of an erasure's two sweeps, which removes old rows of the runs that involve erased
+ * entities. */
 void ac_sagas_take(struct ac_plan *plan, const struct ps_record *record);
-/* Fills in the fields for the report and the count of runs, once the plan is complete. */
+/* Call it once the plan is complete. Adds what the sweep reports about sagas: the count of runs
+ * and, for an erasure or a redaction that has found data, the changed entities. */
 void ac_sagas_conclude(struct ac_plan *plan);
 void ac_sagas_done(struct ac_sagas *sagas);
 

@@ -84,8 +84,8 @@ static void splices_sort(struct ac_splices *splices)
 
 struct splices_walk {
 	struct ac_splices *splices;
-	/* Indexes of the replacements that are not visited yet. Replacements that correct a field's
-	 * length are appended after `end`. */
+	/* The replacements not visited yet are splices->list[next] up to, but excluding, [end].
+	 * Those that the walk adds, to correct the length prefixes of fields, come after them. */
 	size_t next, end;
 };
 

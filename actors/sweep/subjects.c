@@ -5,7 +5,9 @@
 #include "actors/call/copy_command.h"
 #include "actors/call/owners.h"
 
-/* Builds a key of `by_key`. That table also has a placeholder entry under each bare kind. */
+/* Builds a key of the table subjects->by_key from a subject's kind and the hash of its id. That
+ * table also has an entry under the kind alone, to show that some subject of this kind is
+ * listed. */
 static struct rt_bytes subjects_key(struct ac_subjects *subjects, struct rt_bytes kind, uint64_t id)
 {
 	struct pr_buffer *key = &subjects->key;
@@ -147,7 +149,8 @@ static void subjects_visit_field(void *arg, const struct ac_value *value)
 	}
 }
 
-/* Returns true unless the marker at `index` has the same `by` and `subject` as the previous one. */
+/* Returns true unless the marker at `index` names the same person as the previous marker, that is,
+ * has the same `by` and `subject`. */
 static bool subjects_is_new_owner(struct ac_personal personal, size_t index)
 {
 	const Troupe__Work__Personal *mark = personal.marks[index];
@@ -177,8 +180,8 @@ static bool subjects_event_names(struct ac_subjects *subjects, const struct ac_m
 	return search.owner != NULL;
 }
 
-/* Returns true if the record's entity id, metadata or `owners` name a subject. Ignores the
- * events. */
+/* Returns true if the record's entity id, its metadata or its field `owners` names one of the
+ * people to erase (`subjects`). Ignores the events. */
 static bool subjects_record_names(struct ac_subjects *subjects, const Troupe__Work__Personal *mark,
 	const struct ps_record *record)
 {

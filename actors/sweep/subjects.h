@@ -36,7 +36,8 @@ void ac_subjects_add(struct ac_subjects *subjects, const Troupe__Sweeps__Subject
 void ac_subjects_done(struct ac_subjects *subjects);
 
 bool ac_subjects_have_hash(struct ac_subjects *subjects, struct rt_bytes hash);
-/* Returns true if some subject is of the kind in mark->subject, such as "customer". */
+/* Returns true if one of the people to be erased (the subjects) is of the kind that mark->subject
+ * names, such as "customer". */
 bool ac_subjects_have_kind(struct ac_subjects *subjects, const Troupe__Work__Personal *mark);
 /* Returns the subject of kind mark->subject with this id hash, or NULL if there is none. */
 const struct ac_subject *ac_subjects_find(
@@ -47,11 +48,13 @@ bool ac_subjects_read_owner(struct ac_subjects *subjects, const Troupe__Work__Pe
 	struct ac_fields message, const struct ac_subject **out);
 /* Returns true if the record names one of the subjects, or if this node cannot tell. */
 bool ac_subjects_are_named(struct ac_subjects *subjects, const struct ps_record *record);
-/* Detects a copy of an entity whose original id, but not the copy's id, is that of a person to be
- * erased. Returns that person's kind, such as "customer", and otherwise empty bytes. */
+/* Detects an entity that was copied under a new id, where the original id is that of a person to be
+ * erased and the new id is not. Returns that person's kind, such as "customer", and otherwise empty
+ * bytes. */
 struct rt_bytes ac_subjects_find_original(
 	struct ac_subjects *subjects, const struct ps_record *record);
-/* Updates a malloc'd list of owners (actors/call/owners.h) with the ids in the record's events. */
+/* Updates `owners`, a malloc'd list of the hashed ids of the people whom an entity's events belong
+ * to (actors/call/owners.h), with the ids in the record's events. */
 void ac_subjects_note_owners(
 	struct ac_subjects *subjects, const struct ps_record *record, struct rt_bytes *owners);
 

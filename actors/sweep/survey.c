@@ -94,7 +94,9 @@ static bool survey_frees_id(
 			       rt_compare_u64) == NULL);
 }
 
-/* Returns the offset below which this record makes the entity's records removable, or 0. */
+/* Returns the offset below which the entity's records may be removed, if this record is its
+ * tombstone, or comes from a carry command and the older events have expired. Otherwise returns
+ * 0. */
 static uint64_t survey_cut_at(const struct ac_plan *plan, const struct ac_plan_entity *entity,
 	uint64_t offset, const struct ps_record *record)
 {
@@ -110,8 +112,9 @@ static uint64_t survey_cut_at(const struct ac_plan *plan, const struct ac_plan_e
 	return expires ? offset : 0;
 }
 
-/* Counts an entity whose records stay because a saga's run needs them. Erasures do not count it, so
- * that an unrelated deleted entity does not fail them. */
+/* Counts an entity whose records stay because a saga's run needs them. The sweep of an erasure or
+ * redaction does not count such entities, so that an unrelated deleted entity cannot make it
+ * fail. */
 static void survey_count_awaited(
 	struct ac_plan *plan, struct rt_bytes pid, const struct ac_pin *pin)
 {
@@ -140,7 +143,8 @@ static rt_err survey_try_cut(struct ac_plan *plan, struct ac_plan_entity *entity
 	const Troupe__Sweeps__Process *holder = ac_plan_find_holder(plan, type, false);
 	if (holder != NULL) {
 		if (!ac_sweep_rewrites(plan->request)) {
-			/* An erasure reports nothing, because it patches the records that stay. */
+			/* Report the entity as skipped, except in an erasure, which patches the
+			 * records that cannot be removed. */
 			ac_plan_spare_for(plan, record->pid, holder);
 		}
 		return RT_OK;
@@ -280,8 +284,9 @@ static void survey_note_copy(struct ac_plan *plan, const struct ps_record *recor
 	char *name = rt_text_format("%.*s/%.*s", RT_BYTES_ARG(kind), RT_BYTES_ARG(id));
 	for (size_t i = 0; i < plan->copy_count; i++) {
 		if (strcmp(plan->copies[i], name) == 0) {
-			/* Already listed: each carry (actors/entity/carry.h) names the original
-			 * again. */
+			/* This copied entity is already listed. It can come up repeatedly, because
+			 * the record of each carry command (actors/entity/carry.h) names its
+			 * original again. */
 			free(name);
 			return;
 		}
@@ -310,8 +315,8 @@ static rt_err survey_note_tombstone(struct ac_plan *plan, const Troupe__Removals
 	return err;
 }
 
-/* Checks whether tombstones hold data to be erased, if only the log of removals still says whose
- * data they hold. */
+/* Checks whether the tombstones listed in the record's removal log entries (removal_log.h) hold
+ * data to be erased. Such an entry may be all that still says whose data a tombstone holds. */
 static rt_err survey_note_entries(struct ac_plan *plan, const struct ps_record *record)
 {
 	struct rt_bytes rest = record->timers, packed;
@@ -327,9 +332,9 @@ static rt_err survey_note_entries(struct ac_plan *plan, const struct ps_record *
 	return err;
 }
 
-/* Adds a patched entity to plan->touched, so that the sweep strips the replies from its records. An
- * old, applied patch of another erasure or redaction is skipped, because a sweep has done that by
- * now. */
+/* Adds a patched entity to plan->touched, so that the sweep strips the stored command replies from
+ * its records. Skips an old, applied patch of another erasure or redaction, because an earlier
+ * sweep has stripped those replies. */
 static rt_err survey_note_patch(
 	struct ac_plan *plan, uint64_t offset, const struct ps_record *record)
 {

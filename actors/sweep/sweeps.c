@@ -48,15 +48,17 @@ struct run {
 	enum run_stage stage;
 	bool reading; /* a reader thread owns `plan` and `result` */
 	struct ac_plan plan;
-	rt_err result;                   /* result of the last step */
-	uint64_t step_ms, step_commands; /* time and command count when that step began */
+	rt_err result; /* result of the last step */
+	/* When the last step began, and how many commands the thread had handled by then. */
+	uint64_t step_ms, step_commands;
 	struct ac_catalog_need catalog;
 	struct ac_rewrites *rewrites;
 	uint32_t rounds;
 	uint64_t hurried; /* the offset for which indexing was last forced */
 	struct ac_retention *retention;
 	struct ac_request *noting;
-	size_t noted;        /* cursor of the next row to store from plan.removals.notes */
+	/* cursor in plan.removals.notes: the next row to store in the meta group */
+	size_t noted;
 	uint64_t first, end; /* offsets of the sweep's first record and of its SweepEnd */
 	uint32_t percent;
 	Troupe__Sweeps__Finding *findings[FINDINGS_MAX]; /* malloc'd */
@@ -70,7 +72,7 @@ struct ac_sweeps {
 	struct ps_barrier barrier; /* forces indexing; in flight while its `thread` is set */
 	TAILQ_HEAD(, run) queue;   /* only the first is active */
 	struct shard_sweeps {
-		struct run *run; /* the newest, or NULL */
+		struct run *run; /* the shard's newest sweep, or NULL */
 		/* Number of entities that the last sweep skipped, or 1 if it failed; dry runs do
 		 * not count. [1] is for sweeps that erase a deleted entity's personal fields in
 		 * other entities, [0] for all other sweeps. */
@@ -308,7 +310,8 @@ static uint64_t run_append(struct run *run, enum ps_kind kind, struct rt_bytes a
 	return offset;
 }
 
-/* Appends the SweepRange that the last step has produced, if any. */
+/* Appends a record with the SweepRange, a list of what to remove, that the last planning step has
+ * produced, if any. */
 static rt_err run_write_range(struct run *run)
 {
 	const struct rt_bytes packed = run->plan.packed;
@@ -322,8 +325,8 @@ static rt_err run_write_range(struct run *run)
 	return offset != 0 ? RT_OK : RT_E_NOMEM;
 }
 
-/* Appends the rows that record what this sweep removes (actors/system/removal_log.h). The meta
- * group needs none, since no consumer reads its log. */
+/* Appends to the shard's log the rows of the removal log, which record what this sweep removes
+ * (actors/system/removal_log.h). The meta group needs none, since no consumer reads its log. */
 static rt_err run_write_removals(struct run *run)
 {
 	const struct rt_byte_list *rows = &run->plan.removals.rows;
@@ -371,8 +374,8 @@ static void run_noted(void *owner, const struct ac_call *call)
 	sweeps_wake(run->sweeps, 0);
 }
 
-/* Stores the next row of plan.removals.notes in its table in the meta group. Returns false if none
- * is left. */
+/* Writes the next entry of plan.removals.notes to the meta group's key-value table that the entry
+ * names. Returns false if none is left. */
 static bool run_note_removal(struct run *run)
 {
 	const struct ac_removal_note *note =

@@ -16,11 +16,11 @@
 #include "proto/wire.h"
 
 #define AC_CONSUMERS_TYPE       "$consumers"
-/* An operator's command Skip (an event) to the entity process/NAME is redirected to the consumer
- * service under this name. */
+/* An operator skips an event by sending the command Skip to the entity process/NAME. The node
+ * redirects that command to the consumer service, under this name. */
 #define AC_CONSUMERS_STORE_SKIP "StoreSkip"
-/* Values of Ask.verb for List (consumers.proto): drop the events that were read ahead, or wait
- * briefly for subscriptions to catch up. */
+/* Values of Ask.verb for the call List (consumers.proto). "reread" drops the events that were read
+ * ahead, and "current" waits briefly for subscriptions to catch up. */
 #define AC_CONSUMERS_REREAD     "reread"
 #define AC_CONSUMERS_CURRENT    "current"
 #define AC_CONSUMER_TYPES_MAX   16u /* most aggregate types that a Join may name */
@@ -28,7 +28,7 @@
  * node puts it into Join.permissions. It is 0 without a token; otherwise these flags are its low
  * bits, and the rest is a hash of the token's permissions. */
 #define AC_RUNNER_IS_NAMED      1u /* the token has the permission `projection NAME` */
-/* the token has the permission `work` for all the Join's types */
+/* the token has the permission `work` for every aggregate type that the worker's Join call names */
 #define AC_RUNNER_WORKS         2u
 #define AC_RUNNER_FLAGS         3u
 /* The error of a running consumer whose workers were not all allowed to read the same events

@@ -1,4 +1,5 @@
-/* journal_type.c - the built-in aggregate "$journal", with its commands Put and Get. */
+/* journal_type.c - the built-in aggregate "$journal", a durable put-if-absent store keyed by
+ * command id, with its commands Put and Get. */
 #include "actors/system/journal_type.h"
 
 #include "actors/system/journal.pb-c.h"

@@ -58,15 +58,16 @@ struct ac_run_name {
 	uint32_t op; /* AC_RUN_NO_OP unless the row is an Op or a Watch */
 };
 
-/* Returns true for the persistence ids of the rows above, and of consumers' positions. These rows
- * are stored as timers, but are not real timers. */
+/* Returns true for the persistence ids under which the rows of runs, of watches and of consumers'
+ * positions are stored. These rows use the storage format of timers, but are not real timers. */
 static inline bool ac_runs_own_row(struct rt_bytes pid)
 {
 	return rt_bytes_has_prefix(pid, "$run") || rt_bytes_has_prefix(pid, AC_WATCH_PID_PREFIX) ||
 	       rt_bytes_has_prefix(pid, "$consumers|");
 }
 
-/* These write into `at`, and return what they have written. `entity` is "TYPE|ID". */
+/* These three functions format a row's persistence id, name and queue in the buffer `at`, and
+ * return the bytes written. `entity` is "TYPE|ID". */
 struct rt_bytes ac_run_pid(const char *prefix, struct rt_bytes entity, char at[PS_PID_MAX]);
 struct rt_bytes ac_run_name_print(const struct ac_run_name *name, char at[PS_TIMER_NAME_MAX]);
 struct rt_bytes ac_run_queue_print(
@@ -79,7 +80,8 @@ bool ac_run_process_is_good(struct rt_bytes name);
 struct rt_bytes ac_run_process_in_rows(struct rt_bytes name, char at[AC_PROCESS_ALIAS_SIZE]);
 /* Returns the ac_process_key of the process manager that has this name or alias. */
 uint32_t ac_run_process_key(struct rt_bytes process);
-/* Returns false if the name is malformed. */
+/* Parses the name of a queue of stored rows. Returns AC_RUN_QUEUE_NONE unless that queue holds
+ * runs' Head rows or backlog rows. */
 bool ac_run_name_parse(struct rt_bytes text, struct ac_run_name *out);
 /* Returns AC_RUN_QUEUE_NONE unless `text` is the queue of a Head or a backlog row. */
 enum ac_run_queue ac_run_queue_parse(struct rt_bytes text);
@@ -88,8 +90,8 @@ enum ac_run_queue ac_run_queue_parse(struct rt_bytes text);
 #define AC_RUN_HELD_FOR_ERASURE                                                               \
 	"its journal may hold values that were erased after the restore point, and it could " \
 	"send them; skip or cancel the run, or continue it"
-/* The prefix of the error if an operator has continued such a run, and its replay differs from its
- * stored operations. */
+/* The prefix of the error if an operator has continued a run that a restore suspended
+ * (AC_RUN_HELD_FOR_ERASURE), and the run's replay differs from its stored operations. */
 #define AC_RUN_HAS_STAND_INS "the run's event has stand-ins for erased values"
 
 #endif

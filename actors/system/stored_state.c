@@ -1,4 +1,5 @@
-/* stored_state.c - the table of stored state. */
+/* stored_state.c - lists each kind of state that the node stores for itself, and what a recovery, a
+ * sweep and an erasure do to it. */
 #include "actors/system/stored_state.h"
 
 #include "actors/access/access.h"
@@ -19,7 +20,8 @@
 	}
 #define TABLE(id) AC_CONSUMER_TABLE_TYPE "|" id
 
-/* The rows of the meta group come first, because each call is compared with them. */
+/* The META_GROUP entries come first, because every call is checked against them to decide whether
+ * it goes to the meta group. */
 const struct ac_stored_kind ac_stored_kinds[] = {
 	KIND(META_GROUP, "cluster|cluster", ADJUSTS, COMPACTS, NOTHING),
 	KIND(META_GROUP, AC_CATALOG_TYPE "|" AC_CATALOG_ID, ADJUSTS, KEEPS, NOTHING),
@@ -90,7 +92,8 @@ const struct ac_stored_kind ac_stored_kinds[] = {
 	KIND(FILE, "outvoted*", DROPS, KEEPS, NOTHING), KIND(FILE, "scrub*", DROPS, KEEPS, NOTHING),
 	KIND(FILE, "loads", DROPS, KEEPS, NOTHING), {0}};
 
-/* A lone "*" matches only users' names, so that an internal "$" name without a row is noticed. */
+/* A lone "*" does not match internal names, which begin with "$", so that one that is missing from
+ * ac_stored_kinds is noticed. */
 static bool stored_matches(const char *pattern, struct rt_bytes name)
 {
 	const size_t size = strlen(pattern);

@@ -13,18 +13,22 @@
 #include "runtime/base/bytes.h"
 
 enum ac_place {
-	AC_PLACE_RECORD,     /* a record that is not a command's, by its kind */
-	AC_PLACE_SHARD,      /* a command's record in a shard's log, by its persistence id */
-	AC_PLACE_ROW,        /* a timer or another row in such a record, by its queue */
-	AC_PLACE_META_GROUP, /* an entity of the meta group, by its persistence id */
+	AC_PLACE_RECORD, /* a log record other than a command's, identified by its kind */
+	/* a command's record in a shard's log; identified by its persistence id */
+	AC_PLACE_SHARD,
+	/* a timer or another row in a command's record, identified by its queue */
+	AC_PLACE_ROW,
+	AC_PLACE_META_GROUP, /* an entity of the meta group, identified by its "type|id" */
 	AC_PLACE_FAMILY,     /* a column family of RocksDB */
-	AC_PLACE_NODE,       /* a row of the family `meta`, by its key up to the first NUL */
-	AC_PLACE_FILE        /* an entry of the data directory */
+	/* a row of the column family `meta`, identified by its key up to the first NUL */
+	AC_PLACE_NODE,
+	AC_PLACE_FILE /* an entry of the data directory */
 };
 
 /* What a restore or a recovery does with the data. */
 enum ac_recovery_fate {
-	AC_RECOVERY_KEEPS,   /* kept: up to the restore point in a shard, whole in the meta group */
+	/* kept: a shard's data up to the restore point, and all of the meta group's */
+	AC_RECOVERY_KEEPS,
 	AC_RECOVERY_ROWS,    /* of a key-value table, the last row of each key is kept */
 	AC_RECOVERY_ADJUSTS, /* dedicated code reconciles the data with the logs */
 	AC_RECOVERY_DROPS    /* dropped, because it is rebuilt or describes the old cluster */
@@ -32,16 +36,19 @@ enum ac_recovery_fate {
 
 enum ac_sweep_fate {
 	AC_SWEEP_KEEPS,
-	AC_SWEEP_BY_RULE,    /* removed with its entity, or by a retention rule */
-	AC_SWEEP_WHEN_ENDED, /* removed once it has ended or was replaced */
-	AC_SWEEP_COMPACTS,   /* the entity gets the command "Carry", and older events are removed */
-	AC_SWEEP_FOLLOWS     /* derived from the logs, so it changes with them */
+	AC_SWEEP_BY_RULE, /* removed with its entity, or by a retention rule */
+	/* a sweep removes the item once it has ended, or a newer one has replaced it */
+	AC_SWEEP_WHEN_ENDED,
+	AC_SWEEP_COMPACTS, /* the entity gets the command "Carry", and older events are removed */
+	AC_SWEEP_FOLLOWS   /* derived from the logs, so it changes with them */
 };
 
 enum ac_erasure_fate {
-	AC_ERASURE_NOTHING, /* the data has no values of users */
+	AC_ERASURE_NOTHING, /* the data holds no user values, so an erasure leaves it alone */
 	AC_ERASURE_CHANGES,
-	AC_ERASURE_NAMES /* only reported; the erasure is incomplete while the values may remain */
+	/* An erasure only reports this data, and is incomplete while the data may hold the erased
+	 * values. */
+	AC_ERASURE_NAMES
 };
 
 struct ac_stored_kind {
@@ -55,9 +62,9 @@ struct ac_stored_kind {
 /* The table ends with a row whose name is NULL. */
 extern const struct ac_stored_kind ac_stored_kinds[];
 
-/* Returns the first row that matches, or NULL. */
+/* Returns the first entry of ac_stored_kinds that matches `place` and `name`, or NULL. */
 const struct ac_stored_kind *ac_stored_kind_of(enum ac_place place, struct rt_bytes name);
-/* Returns the aggregate type of a row of AC_PLACE_META_GROUP. */
+/* Returns the aggregate type in kind->name. The kind's place must be AC_PLACE_META_GROUP. */
 struct rt_bytes ac_stored_type_of(const struct ac_stored_kind *kind);
 /* Returns true if the entities of this aggregate type live in the meta group. */
 bool ac_stored_in_meta_group(struct rt_bytes type);

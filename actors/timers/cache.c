@@ -120,8 +120,8 @@ void ac_timer_cache_return(struct ac_timer *timer, uint64_t at_ms)
 
 void ac_queue_limit_backoffs(struct ac_queue *queue, uint64_t time_ms)
 {
-	/* Queues of effects are exempt: their again_ms is when a skipped effect expires, not the
-	 * end of a backoff. */
+	/* Queues of effects are exempt: their again_ms is no backoff, but the expiry of an effect
+	 * that was passed over because no sender wanted it (skips.h). */
 	if (queue->kind != AC_OF_EFFECTS && queue->again_ms > time_ms + AC_BACKOFF_MAX_MS) {
 		queue->again_ms = time_ms;
 	}

@@ -42,16 +42,26 @@ struct ac_queue {
 	enum ac_queue_kind kind;
 	struct ac_timer **heap; /* min-heap of the waiting timers, by at_ms */
 	uint32_t count, cap;
-	uint32_t in_flight, of_sender; /* `of_sender` is a scratch counter for leases.c */
-	struct ps_due front;           /* all rows before this position have been read */
-	struct ps_due again; /* due time of the first timer that was evicted after failing */
-	uint64_t again_ms;   /* when to read the rows from `again` on once more */
+	/* `of_sender` is scratch for leases.c: how many of the queue's effects one sending node has
+	 * leased */
+	uint32_t in_flight, of_sender;
+	struct ps_due front; /* all rows before this position have been read */
+	/* The queue position of the earliest timer that was evicted from memory after failing, and
+	 * must be read from the store again. */
+	struct ps_due again;
+	/* when to read the evicted timers back from the store, starting at `again` */
+	uint64_t again_ms;
 	uint64_t retry_ms;   /* no retry in the heap is due later than this */
 	uint32_t backoff_ms; /* the last delay that again_ms was set to; grows on failures */
-	/* These fields are for effects, and skips.c sets them. */
+	/* These fields are only for queues of effects. skips.c sets them when a sending node asks
+	 * the leader to pass over the effects for some URLs ("skips"). */
 	uint64_t skipped_until_ms; /* no rows of the queue are read before this time */
-	uint64_t skips_hash;       /* hash of the skips that caused effects to be passed over */
-	uint64_t rescanned_ms;     /* when a change of the skips last caused a new read */
+	/* hash of the skips (the effects that senders currently do not want) when effects were last
+	 * passed over */
+	uint64_t skips_hash;
+	/* when the queue was last reread because the senders' lists of unwanted URLs (skips.h)
+	 * changed */
+	uint64_t rescanned_ms;
 	struct rt_bytes name;
 	uint8_t bytes[];
 };
@@ -69,11 +79,11 @@ struct ac_timer {
 	TAILQ_ENTRY(ac_timer) age;   /* link in cache->unindexed */
 	LIST_ENTRY(ac_timer) leased; /* link in cache->leased, for an effect in flight */
 	struct ac_queue *queue;      /* set while the timer is WAITING or IN_FLIGHT */
-	/* Set while a timer or schedule is in flight; the firing owns the timer once it is
-	 * replaced. */
+	/* The state of sending the command, while a timer or schedule is in flight. If the timer is
+	 * replaced meanwhile (AC_TIMER_REPLACED), `firing` becomes the owner of this struct. */
 	struct ac_firing *firing;
 	char *error;       /* why the timer's command failed; NULL if it has not failed */
-	struct ps_due due; /* if due.ms is 0, this entry clears the timer of its name */
+	struct ps_due due; /* if due.ms is 0, this entry cancels the timer that has the same name */
 	/* `at_ms` is the time of the next attempt or, for a leased effect, the end of its lease. */
 	uint64_t hash, at_ms, sender;
 	uint32_t index, failures; /* `index` is the position in the queue's heap */
@@ -107,15 +117,16 @@ struct ac_queue *ac_timer_cache_queue(struct ac_timer_cache *cache, struct rt_by
 /* Frees the queue if it has no timers left, in memory or on disk. */
 void ac_timer_cache_tidy(struct ac_timer_cache *cache, struct ac_queue *queue);
 
-/* Both take ownership of the timer. `put` adds a timer from the newest record, and replaces any
- * cached timer of that name. `load` adds a row that was just read, unless its name is cached. */
+/* Both functions take ownership of the timer. `put` adds a timer that the log's newest record has
+ * set, and replaces any cached timer of that name. `load` adds a timer that was just read from the
+ * store, unless a timer of that name is cached. */
 void ac_timer_cache_put(struct ac_timer_cache *cache, struct ac_timer *timer);
 void ac_timer_cache_load(
 	struct ac_timer_cache *cache, struct ac_queue *queue, struct ac_timer *timer);
 void ac_timer_cache_commit(struct ac_timer_cache *cache, uint64_t upto);
-/* Marks the timers up to the index watermark as indexed, and evicts them. A timer stays cached if
- * it is in flight or has failed, or if it is due by `keep_ms` and its queue has at most `most`
- * timers. */
+/* Flags the timers that were set at offsets up to `watermark` as indexed, and evicts them, since
+ * they can be read from the store. A timer stays cached if it is in flight or has failed. It also
+ * stays if it is due by the time `keep_ms` and its queue has at most `most` timers. */
 void ac_timer_cache_evict(
 	struct ac_timer_cache *cache, uint64_t watermark, uint64_t keep_ms, uint32_t most);
 /* Removes the timer from the cache. Frees it unless a firing still uses it. */
@@ -129,9 +140,9 @@ static inline struct ac_timer *ac_queue_first(const struct ac_queue *queue)
 struct ac_timer *ac_timer_cache_take(struct ac_timer_cache *cache, struct ac_queue *queue);
 /* Puts a timer that was in flight back into its queue, to be tried at `at_ms`. */
 void ac_timer_cache_return(struct ac_timer *timer, uint64_t at_ms);
-/* Backoffs are measured by the cluster's time, which may be set back. If a backoff would now last
- * longer than the maximum, this ends all backoffs of the queue. No timer becomes due before its own
- * time. */
+/* Ends all retry backoffs of the queue if one of them would last longer than the maximum backoff.
+ * That happens when the cluster's clock, which measures them, is set back. No timer fires before
+ * its original due time. */
 void ac_queue_limit_backoffs(struct ac_queue *queue, uint64_t time_ms);
 
 #endif

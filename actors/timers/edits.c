@@ -10,7 +10,8 @@ static bool edits_visit_one(void *arg, const struct ps_timer_row *row)
 	return false;
 }
 
-/* Reads the timer row with this name. If no such row exists, the scan may get another row. */
+/* Reads the timer row with this name. If there is none, the scan gets the row with the next name,
+ * if any, so the caller must compare the names. */
 static rt_err edits_read_named(
 	struct ps_timer_walk *walk, struct rt_bytes pid, struct rt_bytes name)
 {
@@ -47,8 +48,8 @@ static rt_err edits_read_timer(struct ac_scan *scan, struct ps_timer_walk *walk)
 	return edits_read_named(walk, ac_ask_pid(scan->ask, pid), rt_bytes_str(scan->ask->name));
 }
 
-/* Clears the timer. For Retry, sets the timer again instead, without the error by which a restore
- * from backup has kept it from firing. */
+/* Clears the timer. For a Retry call, sets the timer again instead, with its `error` removed: a
+ * restore from backup sets that field to keep a timer from firing. */
 static void edits_change_timer(struct ac_scan *scan)
 {
 	uint8_t pid[PS_PID_MAX];
@@ -74,8 +75,10 @@ static void edits_change_timer(struct ac_scan *scan)
 /* ---- clearing many timers ---- */
 struct clearing {
 	struct ac_scan *scan;
-	bool by_due;  /* true if the rows are visited in order of due time */
-	bool untried; /* true if some due timers have not failed yet, but still may */
+	bool by_due; /* true if the rows are visited in order of due time */
+	/* true if the request selects failing timers, and some due timer has not failed yet, but
+	 * still may */
+	bool untried;
 };
 
 /* Collects the timers to clear. Internal timers, whose names begin with '$', deliver the outcomes

@@ -17,7 +17,8 @@
 
 #define WAIT_MAX_MS  30000u
 #define LEASE_MS     10000u
-#define SERVED_MS    5000u /* longest gap between two polls of a sender */
+/* A node that sends effects counts as present for this long after its last poll. */
+#define SERVED_MS    5000u
 #define SENDERS_MAX  256u
 #define TASKS_MAX    256u
 #define TASKS_BYTES  (256u * 1024u)
@@ -132,8 +133,8 @@ static void leases_end_poll(
 	ac_answer(ac_timers_host(timers), call);
 }
 
-/* Applies the skips (skips.h) of the waiting senders: evicts from memory each queue of effects that
- * all of them skip. */
+/* A node that polls for effects (a sender) lists the destinations for which it wants none at the
+ * moment (skips.h). Evicts from memory each queue of effects that all polling senders decline. */
 static void leases_apply_skips(struct ac_timers *timers, uint64_t time_ms)
 {
 	struct ac_queue *queue;
@@ -290,8 +291,8 @@ void ac_leases_conclude(struct ac_timers *timers, const struct ps_timer *effect,
 	char name[PS_TIMER_NAME_MAX + 1];
 	if (effect->command.size > 0) {
 		ac_pid_split(effect->to, &type, &id);
-		/* The offset makes the timer's name unique: a resent effect may have its second
-		 * outcome before the first is delivered. */
+		/* A timer delivers the outcome. The log offset makes its name unique: an effect
+		 * that is resent may get a second outcome before the first is delivered. */
 		snprintf(name, sizeof(name), "$%.*s.%" PRIu64, RT_BYTES_ARG(effect->name),
 			timers->shard->tail + 1);
 		list[1] = (struct ps_timer){.name = rt_bytes_str(name),
@@ -337,7 +338,8 @@ static bool leases_schedule_retry(
 	return ac_timers_due_now(timers) + pause_ms <= effect->since_ms + request->within_ms;
 }
 
-/* Returns true if the effect's command handles this HTTP error status. */
+/* Returns true if the effect lists this HTTP error status as one that its outcome command handles,
+ * so that the effect is not parked. */
 static bool leases_is_handled(
 	struct ac_timers *timers, const struct ps_timer *effect, uint32_t status)
 {
@@ -359,8 +361,9 @@ static bool leases_is_unanswered(const Troupe__Timers__Try *attempt)
 	       (attempt->status < 400 || attempt->status == 502 || attempt->status == 504);
 }
 
-/* A receiver responds with 409 while it works on an earlier request with the same Idempotency-Key.
- * Returns true if this attempt may have got such a 409, and updates effect->conflict_retries. */
+/* An effect's receiver responds with 409 while it still works on an earlier request with the same
+ * Idempotency-Key. Returns true if this attempt got a 409 that may have this meaning, so that it is
+ * retried. Updates effect->conflict_retries, the number of such retries that are left. */
 static bool leases_may_be_in_progress(const struct ac_timers *timers, const struct ac_timer *timer,
 	const Troupe__Timers__Try *attempt, struct ps_timer *effect)
 {

@@ -15,15 +15,18 @@
 #define ANSWER_FIELDS 30000u /* stays below the limit of protobuf validation, PR_FIELDS_MAX */
 #define ITEM_FIELDS   20u
 #define WARNINGS_MAX  (RT_RULE_WARNINGS + 1) /* those about a schedule's rule, and one from Add */
-#define PLACE_CHARS   36u                    /* due time, ticket and shard, in hex */
+/* length of an item's sort key: its due time, tie-breaking ticket and shard, in hex */
+#define PLACE_CHARS   36u
 #define NOBODY_SENDS  "no node sends effects: start one with --effects-allow HOST"
 
 struct gathering {
 	struct ac_scan *scan;
 	const struct ps_timer_walk *walk;
-	Troupe__Timers__Item **items; /* has capacity for twice the limit, plus two */
+	/* has capacity for 2 * limit + 2 items; when full, it is sorted and trimmed */
+	Troupe__Timers__Item **items;
 	uint32_t count;
-	/* items whose `place` is at or after this are not needed; may be NULL */
+	/* Items whose sort key (`place`) is at or after this key are not needed for the listing.
+	 * May be NULL. */
 	const char *beyond;
 	struct ps_due from;
 	uint32_t of_queue; /* number of items taken from the current queue */

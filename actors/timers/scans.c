@@ -142,9 +142,9 @@ static void scans_unbar(struct rt_thread *thread, struct rt_post *post)
 	ac_timers_wake(timers);
 }
 
-/* Returns the first queued scan whose offset the index has reached, or NULL. A scan for a queue's
- * next page needs no newer rows than the first scan of this term did, so it may overtake scans that
- * wait for the indexer. */
+/* Returns the first queued scan whose log offset is already indexed, or NULL. A scan for a queue's
+ * next page needs the index only as far as the first scan of this Raft term did, so it may overtake
+ * scans that wait for the indexer. */
 static struct ac_scan *scans_first_ready(struct ac_timers *timers)
 {
 	struct ac_scans *scans = &timers->scans;
@@ -297,8 +297,8 @@ static rt_err scans_read_page(struct ac_scan *scan, struct ps_timer_walk *walk)
 	return ps_timers_due(walk, page->queue, page->from);
 }
 
-/* Takes the page's start position just before the read. The queue's front may have moved since the
- * page was requested, but does not move during the read. */
+/* Sets the page's start to the queue's front just before the disk read. The front may have moved
+ * since the page was requested, but does not move during the read. */
 static void scans_begin_page(struct ac_scan *scan)
 {
 	struct page *page = scan->result;

@@ -11,8 +11,9 @@
 #include "runtime/base/hash.h"
 #include "runtime/calendar/rule.h"
 
-/* How long a run waits at most for the nodes' clocks to agree: if the run is already missed, and if
- * it is still on time and must not become missed. */
+/* The longest that a schedule's firing is deferred until the nodes' clocks agree. DEFER_MISSED_MS
+ * applies if the firing already counts as missed. DEFER_DUE_MS applies if it is still on time, and
+ * is shorter so that the wait does not make it missed. */
 #define DEFER_MISSED_MS 600000u
 #define DEFER_DUE_MS    45000u
 #define DEFER_STEP_MS   1000u
@@ -28,7 +29,8 @@ struct sending {
 	struct ac_timer *timer;
 	struct ps_timer set;
 	uint64_t time_ms;
-	/* the time by a node's clock that is ahead but may be right; 0 if the clocks agree */
+	/* the current time according to a node whose clock is ahead of the others but may be right;
+	 * 0 if the clocks agree */
 	uint64_t ahead_ms;
 	bool ambiguous; /* true if ahead_ms would lead to a different decision than time_ms */
 	/* the rule's next time after set.due_ms, and after time_ms */
@@ -38,9 +40,9 @@ struct sending {
 	char id[PR_COMMAND_ID_MAX];
 };
 
-/* Stores the schedule's next due time, or clears the schedule if it has none. This record depends
- * on the command's record, which is in another shard's log. Otherwise a restore that included only
- * this record would never send the command. */
+/* Stores the schedule's next due time, or clears the schedule if it has none. The new record names
+ * as its cause the record of the command just sent, which is in another shard's log. Otherwise a
+ * restore could include only the new record, and the command would never be sent. */
 static void sending_write(struct sending *sending)
 {
 	const struct pr_answer *out = &sending->call.out;
@@ -87,8 +89,9 @@ static void sending_take_answer(struct rt_thread *thread, struct rt_post *post)
 	sending->timers->fired += !out->repeated;
 	sending->set.error = ac_timers_truncate(out->error, AC_TIMER_ERROR_MAX);
 	sending->set.since_ms = out->repeated ? sending->set.due_ms : sending->time_ms;
-	/* If the command was deduplicated, it took effect before the outage, and does not make up
-	 * for the runs missed since then. So the time that follows its own is due next. */
+	/* If the command was deduplicated, it took effect before an outage, and does not make up
+	 * for the firings missed since then. So the firing that directly follows this one is due
+	 * next, even if its time has passed. */
 	sending->set.due_ms = out->repeated ? sending->following_ms : sending->next_ms;
 	sending_end(sending, (struct rt_bytes){0});
 }
@@ -125,12 +128,12 @@ static void sending_send(struct sending *sending)
 	timers->port->submit(timers->shard, call);
 }
 
-/* Returns true if the run should wait because the nodes' clocks disagree. After an outage a leader
- * may know only two clocks, one of which is not set yet. By the slow clock, a schedule would catch
- * up now and again after the correction, or would send a missed run that it should skip. By the
- * fast clock, runs could be lost. So the run waits for a third clock or for the correction, unless
- * the rule is so frequent that waiting would itself miss runs. The same holds for a median clock
- * that no other clock confirms. */
+/* Returns true if this firing of the schedule should wait because the nodes' clocks disagree. After
+ * an outage a leader may know only two nodes' clocks, one of which is not set yet. Trusting the
+ * slow clock, a schedule would catch up twice, now and after that clock is corrected, or would send
+ * a missed firing that it should skip. Trusting the fast clock could lose firings. So the firing
+ * waits for a third clock or for the correction, unless the rule is so frequent that waiting would
+ * itself miss firings. The same holds if the median of the clocks agrees with no other clock. */
 static bool sending_is_ambiguous(const struct sending *sending, const struct rt_rule *rule)
 {
 	return sending->ahead_ms != 0 &&
@@ -154,7 +157,8 @@ static void sending_read_rule(struct ps_job *job, struct ps_store *store)
 	rt_rule_free(rule);
 }
 
-/* Returns true, and frees `sending`, if the run is postponed briefly because clocks disagree. */
+/* Postpones a schedule's command briefly if the nodes' clocks disagree enough to change the
+ * decision about it. Returns true, and frees `sending`, if it has done so. */
 static bool sending_defer(struct sending *sending, bool late)
 {
 	struct ac_timers *timers = sending->timers;

@@ -14,7 +14,8 @@
 
 /* An edit of a schedule, as prepared by the reader thread. */
 struct edit {
-	struct ps_timer schedule; /* the schedule after the edit; a Pause is applied later */
+	/* The schedule after the edit, except that a Pause has not been applied to it yet. */
+	struct ps_timer schedule;
 	Troupe__Timers__Item *item;
 	uint64_t ticket; /* ps_ticket of the stored row, to detect a later change; 0 if none */
 	uint8_t to[PS_PID_MAX];
@@ -183,7 +184,8 @@ static void edit_write(struct ac_scan *scan, struct edit *edit)
 		schedule.queue = rt_bytes_str(AC_QUEUE_PAUSED);
 		ac_listing_pause(scan, edit->item);
 		break;
-	/* A retried Run request gives the run the same name, and so the same command id. */
+	/* A Run request fires the schedule once, through a row named after the request's id. A
+	 * retried request gives the same name, and so the same command id. */
 	case AC_OP_TIMERS_RUN:
 		snprintf(run, sizeof(run), "%s%c%016" PRIx64, scan->ask->name, AC_RUN_MARK,
 			rt_hash(id.data, id.size));
@@ -227,8 +229,8 @@ static void edit_warn(
 	}
 }
 
-/* Replaces an existing schedule. Merges with it again, because the schedule may have fired since
- * the reader thread read its row. */
+/* Replaces an existing schedule. Merges the edit again, this time with the current row `now`,
+ * because the schedule may have fired since the reader thread read the row. */
 static void edit_replace(struct ac_scan *scan, struct edit *edit, const struct ac_timer *now)
 {
 	const struct ps_timer old = ac_timer_decode(now);

@@ -1,4 +1,5 @@
-/* skips.c - finds and passes over the effects that a sending node currently does not want. */
+/* skips.c - when a node polls for effects to send, passes over those whose destination or URL path
+ * the node has asked to skip. */
 #include "actors/timers/skips.h"
 
 #include <stdlib.h>
@@ -89,7 +90,8 @@ bool ac_skips_cover_queue(struct ac_skips skips)
 	return skips.count > 0 && skips.items[0].path.size == 0 && !skips.items[0].exact;
 }
 
-/* Returns a skip that covers the path, or NULL. Prefers a skip whose circuit breaker is open. */
+/* Returns an entry of `skips`, the URL paths for which the polling node wants no effects, that
+ * matches `path`, or NULL. Prefers an entry whose circuit breaker is open. */
 static const struct ac_skip *skips_find(struct ac_skips skips, struct rt_bytes path)
 {
 	const struct ac_skip *found = NULL;
@@ -119,9 +121,10 @@ static uint64_t skips_hash(struct ac_skips skips)
 	return hash;
 }
 
-/* Evicts a skipped effect from memory. The queue is read again when the effect expires, so that the
- * effect gets parked. An old effect may be parked up to a minute late; otherwise an expiring
- * backlog would be read continuously. */
+/* Evicts from memory an effect whose URL the sending node currently declines (skips.h). The queue
+ * is read from the store again when the effect expires, so that the effect gets parked. For an old
+ * effect that read is delayed by up to a minute; otherwise a backlog whose effects expire one after
+ * another would be read continuously. */
 static void skips_pass_over(struct ac_timer_cache *cache, struct ac_timer *timer,
 	const struct effect_facts *facts, uint64_t time_ms)
 {

@@ -19,29 +19,34 @@ struct ac_skip {
 	bool exact, breaker_open;
 };
 
-/* A list of skips, sorted by destination and then by path. */
+/* The URL prefixes whose effects a sending node does not want to lease for now ("skips"), sorted by
+ * destination and then by path. */
 struct ac_skips {
 	struct ac_skip *items;
 	size_t count;
 };
 
-/* Copies the skips of a Take into one allocation; free(result.items) releases it. */
+/* Copies the list of unwanted URLs from a sending node's poll (Take) into one allocation;
+ * free(result.items) releases it. */
 struct ac_skips ac_skips_copy(const Troupe__Timers__Take *take);
-/* Returns the skips of one queue's destination. The result borrows `all`. */
+/* Returns those skips in `all` that apply to the queue's destination. A skip is a destination or
+ * URL for which a sending node currently wants no effects. The result borrows `all`. */
 struct ac_skips ac_skips_of(struct ac_skips all, const struct ac_queue *queue);
 
-/* In the functions below, `skips` is a result of ac_skips_of. */
+/* A skip names effects that a sender does not want now. These return true if `skips`, a result of
+ * ac_skips_of, covers the whole queue, or this effect. */
 bool ac_skips_cover_queue(struct ac_skips skips);
 bool ac_skips_cover_effect(struct ac_skips skips, const struct ac_timer *effect);
-/* Passes over the effects at the front of the queue that the sender does not want. Returns true if
- * the queue's first effect may be leased now. */
+/* Passes over the effects at the front of the queue whose URLs the sending node currently refuses
+ * (`skips`), as when a circuit breaker is open. Returns true if the queue's first effect may be
+ * leased now. */
 bool ac_skips_advance(struct ac_skips skips, struct ac_timer_cache *cache, struct ac_queue *queue,
 	uint64_t time_ms);
 /* If the list of unwanted URLs has changed since effects were passed over, schedules a new read of
  * the effects. */
 void ac_skips_review(struct ac_skips skips, struct ac_queue *queue, uint64_t time_ms);
-/* Evicts a queue's effects from memory until the first of them expires. No scan of the shard may be
- * in flight. */
+/* Evicts a queue's effects from memory, until the time at which the queue's first effect expires.
+ * No scan of the shard's timers may be in flight. */
 void ac_skips_unload(struct ac_timer_cache *cache, struct ac_queue *queue, uint64_t time_ms);
 
 #endif

@@ -21,8 +21,8 @@
 #include "proto/troupe.pb-c.h"
 #include "proto/work.pb-c.h"
 
-/* Separates the schedule's name from a suffix in the timer name of an extra run, which an operator
- * starts with Run and which has no rule. */
+/* An operator can fire a schedule one extra time, with the call Run. That firing is a timer without
+ * a recurrence rule, whose name is the schedule's name, this character, and a suffix. */
 #define AC_RUN_MARK        ' '
 #define AC_AHEAD_MS        2000u  /* a timer is read into memory this long before it is due */
 #define AC_MISSED_MS       60000u /* a schedule's run counts as missed if it is later than this */
@@ -52,7 +52,8 @@ struct ac_scan {
 	struct rt_errinfo info;
 	struct rt_arena arena;
 
-	/* The rows that were read; those that `done` leaves here are freed. */
+	/* The timers that the scan has read. Those that the `done` callback does not take out of
+	 * this list are freed with the scan. */
 	struct ac_timer *rows, **rows_end;
 	uint32_t count, most;
 	size_t size;
@@ -93,12 +94,14 @@ struct ac_timers {
 	struct ac_shard *shard;
 	const struct ac_timers_port *port;
 	uint32_t shard_count;
-	uint32_t term; /* incremented whenever this node stops leading */
+	/* not Raft's term: a counter that is incremented whenever this node stops leading */
+	uint32_t term;
 	bool leading, closing;
 
 	struct ac_timer_cache cache;
 	struct ac_scans scans;
-	uint64_t inherited; /* no record of an earlier leader after this offset has timers */
+	/* the records that earlier leaders wrote have no timers after this offset */
+	uint64_t inherited;
 	uint64_t committed; /* offset up to which the records with timers are committed */
 	/* 0 if no effect is parked (in the dead-letter queue); otherwise one was parked at this
 	 * offset or later. */
@@ -108,7 +111,8 @@ struct ac_timers {
 	struct rt_timer wake;
 	bool soon;       /* true if `wake` is set to fire at once */
 	int64_t lead_ms; /* the cluster's time minus the monotonic time when `wake` was last set */
-	/* Monotonic time when the clocks last agreed, or when leadership began. */
+	/* Monotonic time when the nodes' wall clocks last agreed with each other, or when this node
+	 * began to lead the shard. */
 	uint64_t agreed_ms;
 
 	/* Timer commands in flight, including those of earlier terms, and their limit. */
@@ -118,10 +122,11 @@ struct ac_timers {
 	char error[AC_TIMER_ERROR_MAX + 1]; /* error of the last timer that failed */
 
 	LIST_HEAD(, ac_effect_sender) senders;
-	/* Effects that were set before this log position (ps_ticket) may have been sent without a
-	 * record of the attempt. */
+	/* Effects that were written before this log position (ps_ticket) may have been sent without
+	 * a record of the attempt, because the leader changed or their sender disappeared. */
 	uint64_t unreported;
-	/* When leadership began, and when a sender's poll last ended (0 if none has). */
+	/* When leadership began, and when a node's poll for effects to send last ended (0 if none
+	 * has). */
 	uint64_t led_ms, taken_ms;
 };
 static inline struct ac_host *ac_timers_host(const struct ac_timers *timers)
@@ -167,7 +172,8 @@ struct rt_bytes ac_timers_truncate(struct rt_bytes text, size_t most);
 
 /* ---- fire.c ---- */
 void ac_fire_timer(struct ac_timers *timers, struct ac_timer *timer);
-/* Ends a firing. Returns false, and frees the timer, if the timer was replaced meanwhile. */
+/* Call it when the attempt to fire a timer has finished. Returns false, and frees the timer, if the
+ * timer was replaced during the attempt. */
 bool ac_fire_is_back(struct ac_timers *timers, struct ac_timer *timer);
 /* Records that a timer in flight has failed, and schedules its retry with backoff. */
 void ac_fire_failed(struct ac_timers *timers, struct ac_timer *timer, struct rt_bytes why);
@@ -187,14 +193,14 @@ void ac_leases_report(struct ac_timers *timers, struct ac_call *call);
 uint64_t ac_leases_run(struct ac_timers *timers, uint64_t time_ms);
 /* Returns true if a node that sends effects is polling, or has polled recently. */
 bool ac_leases_have_sender(const struct ac_timers *timers);
-/* Ends the senders' polls: with an empty response while this node leads, and otherwise by handing
- * the calls back. */
+/* Ends the long polls of the nodes that send effects. While this node leads the shard, a poll gets
+ * an empty response; otherwise it is handed back, to be routed to the new leader. */
 void ac_leases_end(struct ac_timers *timers);
 /* Unpacks a stored effect's request into the arena. Returns NULL if it is malformed. */
 Troupe__Work__Effect *ac_leases_unpack_effect(
 	const struct ps_timer *effect, struct rt_arena *arena);
-/* Writes a record that replaces `effect` by `becomes`. If the effect has a command, the record also
- * sets a timer that delivers the outcome to the entity. */
+/* Writes a record that replaces `effect` by `becomes`. If the effect names a command for its
+ * outcome, the record also sets a timer that delivers that command to the entity. */
 void ac_leases_conclude(struct ac_timers *timers, const struct ps_timer *effect,
 	const struct ps_timer *becomes, const struct ac_outcome *outcome);
 

@@ -213,7 +213,8 @@ void ac_part_done(struct ac_call *call)
 /* ---- passing a part to its entity ---- */
 
 /* Returns the shard of a later part if another transaction has failed to reach that shard, and
- * otherwise UINT32_MAX. No more entities are locked to wait for an unreachable shard. */
+ * otherwise UINT32_MAX. The caller then fails this transaction, instead of locking one more entity
+ * that would wait for that shard. */
 static uint32_t part_find_unreachable(const struct ac_txn *txn)
 {
 	for (uint32_t i = 1; i < txn->step.parts.count; i++) {

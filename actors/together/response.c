@@ -3,8 +3,9 @@
  * all parts.
  *
  * Each record holds only its own entity's reply, so that deleting or erasing an entity removes all
- * its replies. The replies travel back with the verdict. After a retry or a change of leader some
- * are missing, and the first part "recalls" them: it has them read from their records.
+ * its replies. The replies travel back to the first part with the verdict. After a retry or a
+ * change of leader some replies are missing. The first part then "recalls" them: it asks the other
+ * parts' shards to read the replies from their records.
  */
 #include <stdarg.h>
 #include <stdio.h>
@@ -124,8 +125,9 @@ static void response_send_failure(struct ac_txn *txn, uint32_t position, struct 
 
 static void response_complete(struct ac_txn *txn);
 
-/* Takes the stored response that another part has sent back. A process manager needs the outcome to
- * continue, so it gets an empty reply if the stored reply has been removed. */
+/* Handles the stored response that was fetched from the shard of another part of the transaction.
+ * If the stored reply has been removed, a process manager gets an empty reply instead of an error,
+ * because it needs the outcome to continue. */
 static void response_recalled(void *owner, const struct ac_call *call)
 {
 	struct ac_txn *txn = owner;

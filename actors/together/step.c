@@ -10,7 +10,7 @@ enum {
 	STEP_TOGETHER,
 	STEP_RECALLS
 };
-#define HEADS_BYTES 32u /* space for the tags and lengths of these fields */
+#define HEADS_BYTES 32u /* space for the protobuf tags and lengths of the STEP_ fields */
 
 struct rt_bytes ac_step_pack(const struct ac_step *step, uint32_t skipped)
 {

@@ -187,8 +187,9 @@ void ac_together_lead(struct ac_together *together, struct ac_shard *shard)
 	ac_load_apply(together, shard);
 }
 
-/* Ends the caller's wait because this node no longer leads the shard. If the first part is still at
- * its entity, ac_part_done hands the caller back later, when the part returns. */
+/* Fails or reroutes the call that waits for the transaction, because this node no longer leads the
+ * shard. If an entity is still deciding the first part, ac_part_done reroutes the call later, when
+ * that part returns. */
 static void txn_leave(struct ac_txn *txn)
 {
 	if (txn->caller != NULL && !ac_txn_is_first(txn)) {
@@ -210,8 +211,8 @@ void ac_together_leave(struct ac_together *together, struct ac_shard *shard)
 	TAILQ_FOREACH (txn, &txns->all, place) {
 		txn_leave(txn);
 	}
-	/* Ending a lock returns the waiting parts to be routed again, which frees their
-	 * transactions. So take the list's first item anew each time. */
+	/* Ending a lock reroutes the parts that waited for it, which frees their entries in this
+	 * list. So restart from the list's head each time. */
 	while ((txn = TAILQ_FIRST(&txns->all)) != NULL) {
 		/* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): a freed one has left the list */
 		txn_detach(txn);

@@ -26,7 +26,8 @@ struct ac_together_options {
 	struct ac_host *host;
 	uint32_t shard_count;
 	uint32_t (*shard_of)(uint64_t hash, uint32_t shard_count);
-	/* Returns false if leadership is about to move; optional records must then wait. */
+	/* Returns false if the shard's leadership is about to move. Records that are not urgent,
+	 * which clear the rows of verdicts that are no longer needed, must then wait. */
 	bool (*is_open)(const struct ac_shard *shard);
 	/* Called when a shard's rows have been read: ac_together_is_ready may now be true. */
 	void (*loaded)(struct ac_shard *shard);
@@ -38,8 +39,8 @@ struct ac_together_options {
 struct ac_together *ac_together_new(const struct ac_together_options *options);
 void ac_together_free(struct ac_together *together); /* does nothing if `together` is NULL */
 
-/* Returns true if the shard's rows up to `upto`, the end of its log, are in memory. Otherwise
- * starts to read them. The shard must not serve until this has returned true. */
+/* Returns true if the shard's stored locks and verdicts, up to `upto`, the end of its log, are in
+ * memory. Otherwise starts to read them. The shard must not serve until this has returned true. */
 bool ac_together_is_ready(struct ac_together *together, struct ac_shard *shard, uint64_t upto);
 /* Call ac_together_lead right after ac_shard_lead, and ac_together_leave right before
  * ac_shard_drop. */

@@ -1,13 +1,14 @@
 /*
- * together_core.h - private declarations of actors/together/.
+ * together_core.h - private declarations of actors/together/. A transaction runs as a *chain*: each
+ * part locks its entity, and passes the remaining parts on to the next entity.
  *
  *   together.c  life cycle, dispatch, the periodic tick, and the status
- *   step.c      the message that carries the rest of a chain
+ *   step.c      the message that carries the remaining parts
  *   part.c      gives a part to its entity, and writes its lock or its verdict
- *   chain.c     sends the rest of the chain, and releases the lock
+ *   chain.c     sends the remaining parts on, and releases the lock
  *   response.c  responds to the previous part, or to the caller
- *   verdicts.c  keeps verdicts until the lock that asked for them is gone
- *   load.c      reads the rows that earlier leaders have left
+ *   verdicts.c  keeps a part's verdict until the previous part has released its lock
+ *   load.c      reads the locks and verdicts that earlier leaders have stored
  */
 #ifndef ACTORS_TOGETHER_TOGETHER_CORE_H
 #define ACTORS_TOGETHER_TOGETHER_CORE_H
@@ -28,17 +29,18 @@
 struct ac_step {
 	struct pr_call caller; /* the fields of the "$Together" that all its parts share */
 	struct pr_parts parts;
-	/* `position` is the index of parts.at[0] in the whole transaction. The cause fields point
-	 * to the lock record of the previous part. */
+	/* together.position is the index of parts.at[0] in the whole transaction. The cause fields
+	 * of `together` point to the record with which the previous part locked its entity. */
 	struct ps_together together;
-	bool recalls; /* true to fetch only the part's stored response */
+	bool recalls; /* true to fetch the part's stored response without running the part */
 };
-/* Packs the step without its first `skipped` parts. The caller frees the result. */
+/* Packs the step, the message that passes a transaction on to its next part, without its first
+ * `skipped` parts. The caller frees the result. */
 struct rt_bytes ac_step_pack(const struct ac_step *step, uint32_t skipped);
 /* Unpacks a step. Returns false if it is malformed. *out borrows from `packed`. */
 bool ac_step_read(struct rt_bytes packed, struct ac_step *out);
-/* The response to a step is an Answers message whose call_ids are the parts' positions. This extra
- * field of the message holds the verdict. */
+/* The response to a "$Part" call is an Answers message whose call_ids are the parts' positions.
+ * This is the number of an extra field in that message, which holds the verdict. */
 #define AC_STEP_VERDICT 3u
 
 /* ---- a transaction, as one of its parts sees it ---- */
@@ -54,25 +56,32 @@ struct ac_verdict {
 	struct ac_shard *shard;
 	struct ac_txn *txn; /* NULL once the verdict is committed */
 	struct ps_together together;
-	uint64_t offset;  /* log offset of the record with the verdict */
-	uint32_t round;   /* ac_source.round when this entry was added to ac_source.verdicts */
-	bool is_listed;   /* the entry is in ac_source.verdicts */
-	bool is_locked;   /* the source's newest list of locks has one that waits for this part */
-	bool is_released; /* that lock is gone, so the verdict may be forgotten */
+	uint64_t offset; /* log offset of the record with the verdict */
+	/* how often the previous part's shard had been asked for its locks (ac_source.round) when
+	 * this entry joined ac_source.verdicts */
+	uint32_t round;
+	/* this struct is in the list ac_source.verdicts of the shard that ran the previous part */
+	bool is_listed;
+	/* True if the shard that ran the transaction's previous part (the source) has, in its
+	 * newest list of locks, a lock that waits for this part. */
+	bool is_locked;
+	bool is_released; /* the previous part's lock is gone, so the verdict may be forgotten */
 };
 
 enum ac_txn_state {
-	/* may be a late duplicate; waits for the previous part's lock to be confirmed */
+	/* the part may be a late duplicate, so it waits for confirmation that the previous part is
+	 * still locked */
 	AC_TXN_IN_DOUBT,
 	AC_TXN_DECIDING,  /* the entity is deciding the part */
 	AC_TXN_PREPARING, /* the part's lock record is not committed yet */
-	AC_TXN_LOCKED,    /* the next part has been sent, or will be sent again */
+	AC_TXN_LOCKED,    /* the entity is locked; the next part has been sent, or will be resent */
 	AC_TXN_ENDING,    /* the part's final record is not committed yet */
 	AC_TXN_RECALLING  /* the first part fetches the others' stored responses for its caller */
 };
 
 struct ac_txn {
-	/* Must be first. Submits the part, and then waits for the commit of each record. */
+	/* Must be first. This call first submits the part to its entity. It is then reused to wait
+	 * for the commit of each record that the part writes. */
 	struct ac_call call;
 	struct ac_part part;
 	struct ac_together *home;
@@ -84,16 +93,21 @@ struct ac_txn {
 	bool is_detached; /* the transaction is no longer in its shard's list */
 	bool is_settled;  /* a refusal is stored, so that a retry is refused too */
 	bool is_retry, is_unreachable;
-	/* The call to respond to: the "$Together", or the newest copy of the "$Part". NULL if there
-	 * is no such call, or after the response. */
+	/* The call to respond to: the client's "$Together" call, or the latest attempt of the
+	 * "$Part" call that runs this part. NULL if there is no such call, or after the
+	 * response. */
 	struct ac_call *caller;
-	struct ac_verdict *verdict; /* NULL for the first part, or if step.recalls is set */
-	struct ac_step step;        /* zeroed if the lock is from an earlier leader */
-	struct rt_bytes message;    /* owned; the packed step that `step` points into */
+	/* NULL for the first part, and for a call that only fetches a part's stored response
+	 * (step.recalls) */
+	struct ac_verdict *verdict;
+	struct ac_step step;     /* zeroed if the lock is from an earlier leader */
+	struct rt_bytes message; /* owned; the serialized message that `step` points into */
 
 	struct ac_lock lock;
-	struct rt_bytes prepared, next; /* owned; the prepared record and the next step */
-	struct pr_part target;          /* the next part; points into `next` */
+	/* Both owned: the record to write if the transaction commits, and the message that carries
+	 * the remaining parts to the next entity. */
+	struct rt_bytes prepared, next;
+	struct pr_part target; /* the next part; points into `next` */
 	uint32_t target_shard, attempts;
 	uint64_t locked_ms, retry_ms;
 	struct ac_request *request;
@@ -110,14 +124,18 @@ struct ac_source {
 	uint32_t shard;
 	TAILQ_HEAD(ac_verdicts, ac_verdict) verdicts;
 	struct ac_request *request;
-	uint32_t round;       /* number of times that the shard was asked to list its locks */
-	uint32_t blind_round; /* `round` when this thread last began to lead a shard */
-	/* The verdicts that this thread has discarded all belong to locks at or before this offset
-	 * of the shard's log, so a part with a newer lock is no late duplicate. UINT64_MAX if no
-	 * such bound is known. */
+	uint32_t round; /* number of times that the shard was asked to list its locks */
+	/* `round` when this thread last began to lead a shard; only a later listing may set
+	 * `floor` */
+	uint32_t blind_round;
+	/* Every verdict that this thread has discarded was for a lock at or before this offset of
+	 * the shard's log. So a part whose lock is newer cannot be a late duplicate of a part that
+	 * was already decided. UINT64_MAX if no such bound is known. */
 	uint64_t floor;
-	uint64_t offset;      /* the shard's committed offset when it last listed its locks */
-	bool is_due;          /* a possible duplicate waits for a new list of the locks */
+	uint64_t offset; /* the shard's committed offset when it last listed its locks */
+	/* The shard must be asked again to list its locks, because a part that may be a late
+	 * duplicate waits for that list. */
+	bool is_due;
 	uint32_t unreachable; /* number of locks whose last attempt did not reach the shard */
 };
 
@@ -134,14 +152,18 @@ struct ac_together {
 	struct ac_together_options options;
 	struct ac_request_port port;
 	struct ac_shard_txns *shards; /* indexed by shard number */
-	struct ac_source *sources;    /* indexed by shard number */
+	/* what this thread tracks about the locks of each other shard, indexed by shard number */
+	struct ac_source *sources;
 	TAILQ_HEAD(, ac_txn) left;
 	LIST_HEAD(ac_verdict_bucket, ac_verdict) * buckets;
 	uint32_t mask, verdict_count;
 	struct rt_timer tick;
 	bool is_ticking, is_stopped;
-	bool has_released;  /* some verdict has `is_released` set, and its row can be cleared */
-	uint64_t forget_ms; /* when to query the sources for their locks next */
+	/* some kept verdict is not needed any more (`is_released`), so its row can be cleared */
+	bool has_released;
+	/* When to ask the shards in `sources` for their locks next, in order to discard the
+	 * verdicts that no lock waits for. */
+	uint64_t forget_ms;
 	uint64_t begun, committed, failed;
 	struct pr_buffer scratch;
 };
@@ -170,8 +192,8 @@ void ac_txn_free(struct ac_txn *txn);
 void ac_txn_key(const struct ps_together *together, uint8_t key[AC_TXN_KEY]);
 
 /* ---- part.c ---- */
-/* Appends a part's lock or verdict, encoded as a timer row, to the timers in `out`. Pass an empty
- * `row` to clear the stored row. */
+/* Appends a part's lock or verdict to the record's encoded timers in `out`; both are stored as
+ * timer rows. Pass an empty `row` to clear the stored row. */
 void ac_row_put(const struct ps_together *of, struct ps_timer row, struct pr_buffer *out);
 void ac_part_begin_first(
 	struct ac_together *together, struct ac_shard *shard, struct ac_call *call);
@@ -186,8 +208,8 @@ void ac_part_conclude(struct ac_txn *txn, struct ps_record *record,
 	const struct ps_together *together, uint8_t packed[PS_TOGETHER_BYTES]);
 
 /* ---- chain.c ---- */
-/* Locks the entity in memory, and takes ownership of `prepared` and `next`, the data of the lock's
- * row. Returns false if the data is malformed. */
+/* Locks the entity in memory. Takes ownership of `prepared` and `next`, which are the contents of
+ * the row in which the lock is stored. Returns false if they are malformed. */
 bool ac_chain_lock(struct ac_txn *txn, struct rt_bytes prepared, struct rt_bytes next,
 	struct ac_entity *entity);
 uint32_t ac_chain_shard_of(const struct ac_together *together, const struct pr_part *part);
@@ -200,8 +222,9 @@ void ac_chain_request(struct ac_txn *txn, const struct pr_part *part, struct rt_
 /* ---- response.c ---- */
 /* Adds the response of the part at `position` to txn->answers. */
 void ac_response_add(struct ac_txn *txn, uint32_t position, const struct pr_answer *answer);
-/* Responds to the caller, if there is one, and frees the transaction. The first part may first
- * fetch missing responses from the other parts' records. */
+/* Responds to the caller, if there is one, and frees the transaction. If `txn` is the transaction's
+ * first part, it may need to fetch the other parts' responses from their stored records
+ * beforehand. */
 void ac_response_send(struct ac_txn *txn);
 /* Responds to a "$Part" with a committed verdict, and with the responses in `answers`. */
 void ac_response_verdict(struct ac_shard *shard, struct ac_call *call,
@@ -215,7 +238,8 @@ struct ac_verdict *ac_verdict_find(
 struct ac_verdict *ac_verdict_new(
 	struct ac_together *together, struct ac_shard *shard, const struct ps_together *of);
 void ac_verdict_free(struct ac_together *together, struct ac_verdict *verdict);
-/* Keeps a verdict, committed at `offset`, until the previous part has released its lock. */
+/* Keeps a verdict, committed at `offset`, until the transaction's previous part has learned it and
+ * released the lock on its entity. */
 void ac_verdict_keep(struct ac_together *together, struct ac_verdict *verdict, uint64_t offset);
 /* Passes a new part to ac_part_decide: at once or, if the part may be a late duplicate, after the
  * previous part's shard has confirmed that it still holds its lock. */
@@ -223,8 +247,8 @@ void ac_verdicts_admit(struct ac_txn *txn);
 void ac_verdicts_lead(struct ac_together *together);
 void ac_verdicts_leave(struct ac_together *together, const struct ac_shard *shard);
 void ac_verdicts_tick(struct ac_together *together);
-/* Responds to the query "$locks", by which other shards learn which verdicts this shard's locks
- * still wait for. */
+/* Responds to the query "$locks" with this shard's locks that still wait for a transaction's
+ * verdict. Other shards learn from it which verdicts they must still keep. */
 void ac_verdicts_list_locks(
 	struct ac_together *together, struct ac_shard *shard, struct ac_call *call);
 

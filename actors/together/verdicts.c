@@ -14,7 +14,8 @@
 #include "runtime/base/array.h"
 
 #define BUCKETS_LEAST 64u
-/* How often to forget verdicts. A row that is cleared before it is indexed is never written. */
+/* How often to clear the rows of verdicts that no lock waits for. A row that is cleared before it
+ * is indexed never has to be written to the index. */
 #define FORGET_MS     100u
 #define SOURCES_MAX   32u   /* most other shards that one record may depend on */
 #define FORGET_MAX    1024u /* most verdicts that one record clears */
@@ -117,8 +118,8 @@ void ac_verdict_keep(struct ac_together *together, struct ac_verdict *verdict, u
 
 /* ---- the locks of a source ---- */
 
-/* Responds with the commit offset and, for each lock in the shard, the key of the transaction's
- * next part, whose verdict the lock waits for. */
+/* Responds with the shard's commit offset, and one key for each lock in the shard. The key
+ * identifies the next part of the lock's transaction, whose verdict the lock waits for. */
 void ac_verdicts_list_locks(
 	struct ac_together *together, struct ac_shard *shard, struct ac_call *call)
 {
@@ -137,8 +138,9 @@ void ac_verdicts_list_locks(
 	ac_shard_answer(shard, call);
 }
 
-/* Flags the verdicts that are no longer needed: they were stored before the previous part's shard
- * was asked for its locks, and none of the listed locks waits for them. */
+/* Flags the stored verdicts that no lock can ask for any more. The shard of the previous part
+ * (`source`) has just listed its locks. A verdict is flagged if it was stored before that list was
+ * requested, and no listed lock waits for it. */
 static void verdicts_mark_released(struct ac_source *source, uint64_t offset)
 {
 	struct ac_verdict *verdict;
@@ -155,9 +157,10 @@ static void verdicts_mark_released(struct ac_source *source, uint64_t offset)
 	}
 }
 
-/* Clears the rows of the first verdicts in `all` that belong to one shard and fit into one record,
- * and returns their number. The record depends on the offsets at which the previous parts' shards
- * listed their locks, so that no restore includes it without the releases of these locks. */
+/* Clears the stored rows of as many verdicts from the start of `all` as belong to one shard and fit
+ * into one record, and returns their number. Each verdict was kept for a lock in the previous
+ * part's shard. The record's depends_on names the offsets at which those shards reported the locks
+ * as gone, so that no restore includes the record without the releases of these locks. */
 static size_t verdicts_forget(struct ac_together *together, struct ac_verdict **all, size_t count)
 {
 	struct ac_shard *shard = all[0]->shard;
@@ -226,7 +229,8 @@ static void verdicts_forget_released(struct ac_together *together)
 	free(all);
 }
 
-/* Decides each part in doubt whose lock the source has confirmed, and fails the others. The loop is
+/* Handles the parts in doubt, which may be late duplicates. Decides each one for which `source`,
+ * the shard of the previous part, has confirmed that part's lock, and fails the others. The loop is
  * safe: deciding a part may append verdicts to the list, but removes no other verdict. */
 static void verdicts_end_doubts(struct ac_source *source, const struct pr_answer *list)
 {
@@ -304,8 +308,9 @@ void ac_verdicts_admit(struct ac_txn *txn)
 
 /* ---- life cycle ---- */
 
-/* A new leader cannot know which verdicts earlier leaders have discarded. So it resets each
- * `floor`, and treats any arriving part as a possible late duplicate until that is known again. */
+/* A new leader cannot know which verdicts earlier leaders have discarded. So it resets each source
+ * shard's `floor`, the offset above which no lock's verdict was discarded. Until that offset is
+ * known again, any arriving part may be a late duplicate of a part whose verdict is gone. */
 void ac_verdicts_lead(struct ac_together *together)
 {
 	for (uint32_t i = 0; i < together->options.shard_count; i++) {

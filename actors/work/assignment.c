@@ -9,7 +9,8 @@
 #define TURNS_FORGET 3u
 #define BUSY_MS      100u /* a worker is busy once it has had batches in flight for this long */
 #define LOADED_TURNS 320u /* `recent_turns` that count as load: about 200 turns a second */
-#define MOVE_EVENTS  50u  /* typical number of events after an entity's snapshot */
+/* estimate of the events that a worker replays, after the snapshot, when an entity moves to it */
+#define MOVE_EVENTS  50u
 
 static struct ac_served *assignment_served(struct ac_session *session, struct rt_bytes type)
 {
@@ -60,7 +61,8 @@ static bool assignment_is_busy(const struct ac_session *session, uint64_t now_ms
 	return !STAILQ_EMPTY(&session->batches) && now_ms > session->busy_since_ms + BUSY_MS;
 }
 
-/* Returns true if the newer release's worker may take an entity that the older can also serve. */
+/* Decides by load between two workers that can both serve an entity, one with a newer release than
+ * the other. Returns true if the worker with the newer release may take the entity. */
 static bool assignment_has_capacity(const struct ac_session *newer, const struct ac_session *older)
 {
 	uint64_t now_ms = rt_clock_now_ms();
@@ -85,8 +87,8 @@ struct search {
 	void *arg;
 };
 
-/* Finds the newest release that fits and whose number is strictly between `above` and `below`.
- * Returns the least recently chosen worker of that release. */
+/* Finds the newest release that search->fits accepts and whose number is strictly between `above`
+ * and `below`. Returns the least recently chosen worker of that release. */
 static struct candidate assignment_find(
 	struct ac_sessions *sessions, const struct search *search, int64_t above, int64_t below)
 {
@@ -129,8 +131,8 @@ struct ac_assignment ac_sessions_choose(struct ac_sessions *sessions, struct rt_
 		older = assignment_find(sessions, &search, -1, best.release);
 	}
 	if (older.session != NULL && assignment_has_capacity(best.session, older.session)) {
-		/* Charge the replay budget now, with an estimate: many more entities may be
-		 * assigned before a history is read. */
+		/* Count an estimate against the worker's budget of replayed events now, since many
+		 * more entities may be assigned before any history is read. */
 		best.session->replayed += MOVE_EVENTS;
 	} else if (older.session != NULL) {
 		best = older;

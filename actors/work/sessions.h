@@ -108,14 +108,16 @@ struct ac_assignment {
  * the lock; if it always returns false, it is called at least once for each release. */
 struct ac_assignment ac_sessions_choose(struct ac_sessions *sessions, struct rt_bytes type,
 	bool (*fits)(void *arg, const struct ac_type *type), void *arg);
-/* Returns true if a worker with a newer release of any of this session's types is connected. Takes
- * no lock. */
+/* Returns true if, for any type that this session serves, a worker with a newer release is
+ * connected. Takes no lock. */
 bool ac_session_is_outranked(const struct ac_session *session);
-/* Returns an assignment at a worker of a newer release that `fits` accepts and that has spare
- * capacity, or an empty assignment. `events` is the length of the entity's history. */
+/* Returns an assignment to a worker that has spare capacity and runs a newer release, for which the
+ * callback `fits` returns true. Returns an empty assignment if there is no such worker. `events` is
+ * the length of the entity's history. */
 struct ac_assignment ac_assignment_upgrade(const struct ac_assignment *assignment, uint64_t events,
 	bool (*fits)(void *arg, const struct ac_type *type), void *arg);
-/* Returns a second assignment in the same session, with a new key. */
+/* Returns a second assignment to the same worker, with a new key, so that the worker builds the
+ * entity's state from scratch. */
 struct ac_assignment ac_assignment_sibling(const struct ac_assignment *assignment);
 /* Tells the worker to forget the entity's state, and empties the assignment. */
 void ac_assignment_release(struct ac_assignment *assignment);
@@ -123,8 +125,8 @@ bool ac_session_has_ended(const struct ac_session *session);
 /* Returns the ac_leniency flags (actors/catalog/shapes.h): the schema mismatches in calls that the
  * node leaves to this worker instead of rejecting them. */
 uint32_t ac_session_leniency(const struct ac_session *session);
-/* Returns the largest batch, as a sum of turn weights, that this worker finishes well within its
- * timeout. */
+/* Returns the largest batch of turns that this worker finishes well within its timeout. The size is
+ * the sum of the turns' `weight`, their estimated cost in calls. */
 uint32_t ac_session_batch_limit(const struct ac_session *session);
 /* Records, for the status, that this worker cannot serve the entity `pid`, and why. */
 void ac_session_unfit(struct ac_session *session, struct rt_bytes pid, const char *why);
@@ -140,12 +142,14 @@ void ac_session_defect(struct ac_session *session, const struct ac_call *call);
  * replay (actors/checks/state_checks.h). Takes no lock. */
 bool ac_assignment_wants_sample(
 	const struct ac_assignment *assignment, bool has_snapshot, uint64_t now_ms);
-/* Charges the sampling budget for a state with `events` events. Returns false, and charges nothing,
- * while workers of several releases serve the type, because nothing can be checked then. */
+/* Charges the worker's budget for state checks (state_checks.h) for checking a state with `events`
+ * events. Returns false, and charges nothing, while workers of several releases serve the type,
+ * because nothing can be checked then. */
 bool ac_assignment_pay_sample(const struct ac_assignment *assignment, bool has_snapshot,
 	uint64_t events, uint64_t now_ms);
 uint64_t ac_assignment_worker(const struct ac_assignment *assignment);
-/* Returns true if `worker` is still connected, and all workers of the type run this release. */
+/* Returns true if the session with the id `worker` is still connected, and all workers of the type
+ * run the release that `type` belongs to. */
 bool ac_sessions_run_only(
 	struct ac_sessions *sessions, const struct ac_type *type, uint64_t worker);
 void ac_sessions_note_difference(

@@ -14,9 +14,10 @@
 #include "actors/work/sessions.h"
 
 #define AC_BATCH_LIMIT_INITIAL 8u
-/* The number of history events that workers of newer releases may get in one tick of 50 ms, as long
- * as an older release could serve the load. Moving an entity to such a worker is charged twice,
- * when it is decided and when the history is sent, so this allows 20,000 events a second. */
+/* Limits how fast entities move to workers of a newer release while an older release can still
+ * serve them: the number of history events that those workers may get in one tick of 50 ms. A move
+ * is charged twice, when it is decided and when the history is sent, so this allows 20,000 events a
+ * second. */
 #define AC_REPLAY_BUDGET       2000u
 #define AC_FATAL_MAX           1024u
 
@@ -43,7 +44,8 @@ struct ac_session {
 	uint64_t assignments, last_key;
 	_Atomic bool outranked; /* another session has a newer release of one of its types */
 	uint64_t busy_since_ms; /* start of the period in which a batch has always been in flight */
-	/* History events sent to the worker; each tick subtracts its share of AC_REPLAY_BUDGET. */
+	/* History events sent to the worker for replay, as a rate limit: each tick subtracts this
+	 * session's share of AC_REPLAY_BUDGET. */
 	uint64_t replayed;
 	uint64_t recent_turns; /* count of turns that decays by 1/32 with each tick */
 	uint64_t ticked_turns; /* `turns` at the last tick */
@@ -60,16 +62,20 @@ struct ac_session {
 	bool knows_nodes;
 
 	uint64_t begun_ms, turns, unfit;
-	char *unfit_why; /* why the last unfit entity could not be served */
+	/* the reason for the last entity that the worker reported it cannot serve */
+	char *unfit_why;
 	size_t type_count;
 	struct ac_served {
 		const struct ac_type *type;
-		/* The value of sessions->choices when this session was last chosen for the type. */
+		/* How much of SAMPLE_BUDGET is spent on comparing this worker's states with
+		 * replays: [1] for states loaded from a snapshot, [0] for others. */
 		uint64_t chosen;
-		/* Budget spent on state checks: [1] for states loaded from a snapshot, [0] for
-		 * others. */
+		/* How much of the budget for state checks (comparing a worker's state with a
+		 * replay) is spent: [1] on states that were loaded from a snapshot, [0] on other
+		 * states. */
 		_Atomic uint32_t sample_costs[2];
-		_Atomic uint64_t sample_at_ms; /* no sample is wanted before this time */
+		/* before this time, no entity's state is sampled for a check against a replay */
+		_Atomic uint64_t sample_at_ms;
 	} types[];
 };
 
@@ -100,7 +106,8 @@ struct ac_sessions {
 	bool stopped;
 	struct ac_type_status *type_statuses;
 	struct ac_fatal_call *fatal; /* array of AC_FATAL_MAX entries; NULL until one is needed */
-	_Atomic uint64_t fatal_until_ms; /* the latest until_ms in `fatal` */
+	/* the latest until_ms of any entry in `fatal`, the commands that keep crashing workers */
+	_Atomic uint64_t fatal_until_ms;
 
 	struct rt_thread *thread; /* the thread that runs `timer` */
 	struct rt_timer timer;
@@ -117,8 +124,8 @@ void ac_session_end(struct ac_session *session, bool failed, const char *why);
 void ac_session_free_if_unused(struct ac_session *session); /* the caller holds the lock */
 
 /* ---- assignment.c ---- */
-/* Updates `outranked` in all sessions after `changed` has begun or ended. The caller holds the
- * lock. */
+/* Updates each session's `outranked`, which says that another session has a newer release of one of
+ * its types. Call it with the lock held, after the session `changed` has begun or ended. */
 void ac_sessions_rank(struct ac_sessions *sessions, struct ac_session *changed);
 
 /* ---- type_status.c ---- */

@@ -22,10 +22,12 @@
 #define SAMPLE_BUDGET   (1u << 18)
 #define SAMPLE_COST_MIN (SAMPLE_BUDGET / 1024)
 #define SAMPLE_COST_MAX (SAMPLE_BUDGET / 8)
-#define SAMPLE_RETRY_MS 250u /* delay after a sample was refused because several releases run */
+/* delay before the next state is sampled, after a sample was refused because workers of several
+ * releases serve the type */
+#define SAMPLE_RETRY_MS 250u
 
-/* Finds or creates the status of a type; there is at most one for each published type name. The
- * caller holds the lock. */
+/* Finds or creates the status counters of a type. There is at most one struct for each type name
+ * that workers have declared. The caller holds sessions->mutex. */
 static struct ac_type_status *type_status_of(struct ac_sessions *sessions, struct rt_bytes type)
 {
 	struct ac_type_status *status = sessions->type_statuses;
@@ -87,7 +89,7 @@ void ac_sessions_unserved(struct ac_sessions *sessions, struct rt_bytes type, co
 void ac_session_defect(struct ac_session *session, const struct ac_call *call)
 {
 	if (call->in.kind == TROUPE__KIND__KIND_STATE && call->in.trace.maker == PR_TRACE_NODE) {
-		return; /* An internal state check has failed, not a client's call. */
+		return; /* Do not count the node's own state checks as failed client calls. */
 	}
 	struct rt_bytes name = call->in.name.size > 0 ? call->in.name : rt_bytes_str("the state");
 	uv_mutex_lock(&session->sessions->mutex);

@@ -49,7 +49,9 @@ bool ac_causes_met(const struct ac_causes *causes, struct ac_cause_wait *wait,
 		return false;
 	}
 	if (pr_shard_offsets_parse(depends_on, causes->shard_count, &named) != NULL) {
-		return true; /* The causes refer to a store with a different set of shards. */
+		/* `depends_on` is invalid for this number of shards, so it is from another store:
+		 * ignore it. */
+		return true;
 	}
 	for (uint32_t i = 0; i < named.count; i++) {
 		if (named.at[i].shard == wait->place.shard || (wait->ignored >> i & 1) != 0 ||

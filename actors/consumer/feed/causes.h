@@ -25,13 +25,15 @@
 
 /* The state of one record's wait. */
 struct ac_cause_wait {
-	struct pr_shard_offset place;   /* the record's shard and offset */
-	uint64_t time_ms;               /* the record's timestamp */
-	uint64_t born_ms;               /* the Unix time at which the time limit starts */
+	struct pr_shard_offset place; /* the record's shard and offset */
+	uint64_t time_ms;             /* the record's timestamp */
+	/* The Unix time from which the wait's time limit counts: the record's timestamp, or the
+	 * start of the wait if that is earlier. */
+	uint64_t born_ms;
 	uint64_t ignored;               /* a bit for each cause that is no longer waited for */
 	struct pr_shard_offset awaited; /* the cause that was last waited for; offset 0 if none */
 	uint32_t awaited_index;
-	bool is_silent; /* do not log, because another process applies the record */
+	bool is_silent; /* do not log about this wait, because another process applies the record */
 };
 
 /* The last report from a shard's leader that no record had this offset, at the Unix time seen_ms.
@@ -46,14 +48,16 @@ static inline bool ac_cause_is_absent(
 	return absence.seen_ms >= due_ms && absence.offset <= cause.offset;
 }
 
-/* The callbacks through which these rules inspect a projection. Each is passed `arg`. */
+/* The callbacks through which the functions below inspect a projection's progress. Each is passed
+ * `arg`. */
 struct ac_causes {
 	const char *name; /* the projection's name */
 	uint32_t shard_count;
 	void *arg;
 	/* Returns the offset up to which the shard's events are applied. */
 	uint64_t (*reached)(void *arg, uint32_t shard);
-	/* Returns true if the cause was absent at the Unix time due_ms or later. */
+	/* Returns true if a check at the Unix time due_ms or later has found that the cause's
+	 * record does not exist. */
 	bool (*is_missing)(void *arg, struct pr_shard_offset cause, uint64_t due_ms);
 	/* Returns the wait state of the shard's next record, or NULL if there is none. */
 	struct ac_cause_wait *(*next_in)(void *arg, uint32_t shard);

@@ -28,7 +28,8 @@ RT_NODISCARD rt_err ac_projection_event_read(struct ac_codec *codec,
 /* Returns true if the NULL-terminated list `types`, which may be NULL, contains `notice`. `notice`
  * is TROUPE_DELETED or TROUPE_CHANGED. */
 bool ac_projection_types_have(const char *const *types, const char *notice);
-/* Returns the index-th aggregate type in `types`, not counting notices, or NULL past the last. */
+/* Returns the index-th aggregate type in `types`, or NULL past the last. The entries TROUPE_DELETED
+ * and TROUPE_CHANGED are not types, and are skipped. */
 const char *ac_projection_types_at(const char *const *types, size_t index);
 
 #endif

@@ -45,7 +45,7 @@ struct ac_projection_page {
 	/* The runner or model that applies the page sets the next five fields. */
 	/* The positions at which the page starts and ends, as arrays of offsets. */
 	uint64_t *from, *upto;
-	uint32_t *marks; /* the history marks of `upto` */
+	uint32_t *marks; /* for each offset in `upto`, the mark that identifies the log's history */
 	size_t at;       /* index of the next event to apply */
 	/* The events are being visited a second time, for shards that were held back, so duplicates
 	 * are not counted. */

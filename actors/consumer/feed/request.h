@@ -36,8 +36,8 @@ void ac_request_progress(const struct ac_request_port *port, struct ac_request *
 	const char *id, const ProtobufCMessage *message, ac_request_done *done, void *owner);
 void ac_request_table(const struct ac_request_port *port, struct ac_request **slot, const char *id,
 	const ProtobufCMessage *message, ac_request_done *done, void *owner);
-/* Queries only what the entity process/ID stores, without the checkpoints in the shards' own
- * logs. */
+/* Queries only the progress that the entity process/ID itself stores. A process manager also has
+ * checkpoints in the shards' own logs; those are left out. */
 void ac_request_stored_progress(const struct ac_request_port *port, struct ac_request **slot,
 	const char *id, ac_request_done *done, void *owner);
 /* Unpacks the response to a state query into a malloc'd message, which is empty if the entity does

@@ -13,15 +13,19 @@
 #include "runtime/base/assert.h"
 
 #define PROBES     32u
-#define DEPTH_MAX  14u   /* each level divides a 64-bit range by PROBES (5 bits) */
+/* most levels of the search; each narrows a 64-bit range of offsets by the factor PROBES (5
+ * bits) */
+#define DEPTH_MAX  14u
 #define SCANNED    4096u /* a range of up to this many records is scanned, not probed */
 #define STEP_MS    1000u /* tolerated clock skew between successive leaders of a shard */
 #define PAGE_BYTES (512u * 1024u)
 
 struct search_range {
 	uint64_t high; /* the range's last offset */
-	uint64_t step; /* distance between probes; 0 if the range is scanned */
-	/* The values of `low` and `low_ms` if the range has no event that is late enough. */
+	/* distance between the offsets that are sampled; 0 if every record of the range is read */
+	uint64_t step;
+	/* The search's `low` and `low_ms` continue from these values if all events in this range
+	 * turn out to be earlier than the wanted time. */
 	uint64_t resume, resume_ms;
 };
 
@@ -72,7 +76,8 @@ static uint64_t search_probe_at(const struct ac_time_search *search)
 	return range->high - search->low > range->step ? search->low + range->step : range->high;
 }
 
-/* Leaves the ranges and shards that are finished, and chooses the next read. */
+/* Pops the offset ranges that are fully searched, moves to the next shard if no range is left, and
+ * chooses the offset to read next. */
 static void search_advance(struct ac_time_search *search)
 {
 	while (search->depth > 0) {

@@ -81,7 +81,8 @@ static uint64_t entry_hash_json(json_t *value)
 	return json_is_null(value) ? 1 : json_is_false(value) ? 2 : BLANKS;
 }
 
-/* Adds the values down to `depth`. Returns false if there are too many, or a path is too long. */
+/* Adds the path and hash of each value in the JSON to `fields`. Below `depth` levels, a nested
+ * value is hashed as a whole. Returns false if there are too many values, or a path is too long. */
 /* NOLINTNEXTLINE(misc-no-recursion): DEPTH_MAX */
 static bool fields_add_json(struct fields *fields, const char *path, json_t *value, uint32_t depth)
 {
@@ -109,8 +110,8 @@ static bool fields_add_json(struct fields *fields, const char *path, json_t *val
 	return fields_add(fields, path, entry_hash_json(value));
 }
 
-/* Hashes a JSON payload's values, nested as deeply as `fields` has space for. Returns false if the
- * payload is not JSON. */
+/* Adds a hash of each value of a JSON payload to `fields`. If there are too many values, nested
+ * objects and arrays are hashed as a whole instead. Returns false if the payload is not JSON. */
 static bool fields_read_json(struct fields *fields, struct rt_bytes payload)
 {
 	static const uint32_t depths[] = {DEPTH_MAX, 1, 0};
@@ -225,7 +226,8 @@ static bool entry_equal(ProtobufCBinaryData a, ProtobufCBinaryData b)
 	return rt_bytes_equal(rt_bytes_of(a.data, a.len), rt_bytes_of(b.data, b.len));
 }
 
-/* The first value of `a` that `b` lacks, or NULL. */
+/* Returns the first field of `a` for which `b` has no field with the same path and hash, or
+ * NULL. */
 static const Troupe__Journal__Field *entry_find_extra(
 	const Troupe__Journal__Entry *a, const Troupe__Journal__Entry *b)
 {
@@ -268,8 +270,8 @@ enum ac_likeness ac_entry_compare(const Troupe__Journal__Entry *a, const Troupe_
 	}
 	const Troupe__Journal__Entry *less = a->n_fields < b->n_fields ? a : b;
 	const Troupe__Journal__Entry *more = less == a ? b : a;
-	/* Every payload has all values of an empty payload. So an empty payload counts as alike
-	 * only to one whose values are all empty or zero. */
+	/* `more` must have all values of `less`. That is trivially so if `less` is empty, so in
+	 * that case require all values of `more` to be empty or zero. */
 	if (less->n_fields == 0 ? !entry_is_blank(more) : entry_find_extra(less, more) != NULL) {
 		return AC_ENTRY_OTHER;
 	}

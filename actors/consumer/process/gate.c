@@ -19,7 +19,8 @@ bool ac_gate_open(
 			.json = true};
 		struct ac_request *request = NULL;
 		*retry_ms = rt_thread_now_ms(port->thread) + RETRY_MS;
-		/* The response is ignored: the coordinator's next update has the new level. */
+		/* Ignore the response: the new feature level arrives with the coordinator's next
+		 * update. */
 		ac_request_send(port, &request, &in, NULL, NULL);
 		ac_request_cancel(&request);
 	}

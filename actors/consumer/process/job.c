@@ -220,7 +220,8 @@ static uint8_t *job_add_command(struct troupe_orders *orders, uint32_t tag, cons
 		.metadata = rt_bytes_str(job->event.metadata),
 		.trace = job->trace,
 		.settled = true,
-		.content = AC_CONTENT_GIVEN}; /* A deploy may change a retry's payload. */
+		/* A fixed content hash, because after a deploy a retry may have another payload. */
+		.content = AC_CONTENT_GIVEN};
 	cmd->call.done = orders->jobs->answered;
 	job->count++;
 	*job->orders_end = cmd;
@@ -304,7 +305,8 @@ static rt_err job_blame(struct ac_jobs *jobs, const char *what,
 	return err;
 }
 
-/* Queues the commands of this run for sending, or discards them if the run broke a rule. */
+/* Ends one call of the process manager's function: queues the commands that it requested for
+ * sending, or discards them if it misused the API (orders->defect). */
 static rt_err end_run(
 	struct troupe_orders *orders, struct ac_job_command **first, struct rt_errinfo *info)
 {

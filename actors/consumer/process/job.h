@@ -62,7 +62,8 @@ struct ac_job {
 	struct ac_job *bucket, *after;
 	uint64_t hash;      /* hash of the entity's type and id */
 	uint32_t in_flight; /* number of commands that are queued, sent, or waiting for a retry */
-	uint32_t outcomes;  /* number of responses that the owner has set */
+	/* number of the job's commands whose response the owner has passed in */
+	uint32_t outcomes;
 	bool dropped;       /* the job was cancelled, and is freed when in_flight reaches 0 */
 	bool abandoned;     /* the event was skipped, so no more outcomes are delivered */
 	const char *tags[]; /* the event's tags, followed by the event's other bytes */
@@ -79,8 +80,8 @@ struct ac_jobs {
 	/* Optional callback, called before each run of react or outcome. It returns NULL to allow
 	 * the run, or an error text to fail it. */
 	const char *(*forbid)(const struct ac_process_step *step);
-	/* The last loaded checkpoint, for the offsets at which a recovery forked the log and the
-	 * events to skip. NULL until the owner has loaded one. ac_jobs_done frees it. */
+	/* The last loaded checkpoint. It supplies the events to skip, and the offsets at which a
+	 * recovery forked the log. NULL until the owner has loaded one. ac_jobs_done frees it. */
 	Troupe__Process__Progress *progress;
 };
 
@@ -98,16 +99,17 @@ void ac_job_free(struct ac_job *job);
  * before the event. */
 void ac_job_command_id(const struct ac_process_step *event, uint32_t number, uint32_t history,
 	uint8_t out[AC_JOB_COMMAND_ID_BYTES]);
-/* Returns true if this command id and depends_on are those of a process manager's command. *out
- * then identifies the process manager and the event. */
+/* Returns true if a command with this id and `depends_on` was sent by a process manager. *out then
+ * identifies the process manager, and the event that it was handling. */
 bool ac_job_command_parse_id(
 	struct rt_bytes command_id, struct rt_bytes depends_on, struct ac_process_step *out);
 /* Returns the command's number within its job. */
 uint32_t ac_job_command_number(struct rt_bytes command_id);
-/* Returns the event that triggered the run to which this stored row of `shard` belongs. */
+/* Returns the event that triggered a run, given one of the rows in which `shard` stores that
+ * run. */
 struct ac_process_step ac_stored_row_trigger(const struct ac_stored_row *row, uint32_t shard);
-/* These extract from a command id the triggering event, and the number of log forks before that
- * event modulo AC_JOB_HISTORIES. */
+/* These extract two things from a command id: the triggering event, and how often a recovery had
+ * forked the log before that event, modulo AC_JOB_HISTORIES. */
 struct ac_process_step ac_job_command_trigger(struct rt_bytes command_id);
 uint32_t ac_job_command_history(struct rt_bytes command_id);
 /* Returns true if the command's target is invalid under any release: an entity id is malformed, or

@@ -1,5 +1,5 @@
-/* journal.c - reads and writes the slots of one event through calls to the entity type
- * "$journal". */
+/* journal.c - reads and writes the slots that record a process manager's commands and steps for one
+ * event, through calls to the entity type "$journal". */
 #include "actors/consumer/process/journal.h"
 
 #include <inttypes.h>
@@ -17,8 +17,8 @@
 #include "runtime/base/container.h"
 #include "runtime/base/hash.h"
 
-/* The number of "$journal" entities. An entry is found by a hash modulo this, so never change
- * it. */
+/* The number of "$journal" entities. A hash modulo this number selects the entity that stores an
+ * event's entries, so never change the number. */
 #define ENTITIES    1024u
 #define PLACE_BYTES 12u /* a command id's prefix: process manager key, shard and offset */
 #define CALL_MS     5000u
@@ -117,7 +117,8 @@ static void journal_call_done(struct ac_call *call)
 	rt_thread_post(((struct journal_call *)call)->journal->port->thread, &call->post);
 }
 
-/* Queues a write of `entry` to the slot or, if `entry` is NULL, a read of the slot. */
+/* Queues a call to the "$journal" entity, whose numbered slots record the commands and steps for
+ * one event. The call writes `entry` to the slot or, if `entry` is NULL, reads the slot. */
 static void journal_queue(struct ac_journal *journal, enum ac_slot_kind kind, uint32_t slot,
 	const Troupe__Journal__Entry *entry)
 {
@@ -129,12 +130,13 @@ static void journal_queue(struct ac_journal *journal, enum ac_slot_kind kind, ui
 	own->journal = journal;
 	own->kind = kind;
 	own->slot = slot;
-	/* A command's slot is written under that command's own id. A backup uses the shared id to
-	 * keep or drop the two together. */
+	/* The write that records a command in "$journal" uses that command's own id, by which a
+	 * backup keeps or drops the write and the command together. */
 	ac_journal_command_id(journal, slot, own->id);
 	own->id[AC_JOURNAL_ID] = (uint8_t)kind;
 	if (kind == AC_SLOT_CONTINUE) {
-		/* An operator names only the shard and offset, so zero the rest of the id. */
+		/* An operator's `continue` names only the event's shard and offset, so zero the
+		 * rest of the id. */
 		memset(own->id + PLACE_BYTES, 0, AC_JOURNAL_ID - PLACE_BYTES);
 	}
 	own->call.in = (struct pr_call){.kind = TROUPE__KIND__KIND_COMMAND,
@@ -161,16 +163,18 @@ bool ac_journal_read(struct ac_journal *journal, enum ac_slot_kind kind, uint32_
 	return found->state >= AC_SLOT_FREE;
 }
 
-/* The number of slots is not stored, so this reads until it finds a free one. For commands it takes
- * two free slots to mark the end, because the commands of old packages (positional.h) may arrive
- * out of order and leave a gap. */
+/* Reads all slots of this kind. Their number is not stored, so this reads until it finds a free
+ * slot. For commands it takes two free slots to mark the end, because the commands of old SDK
+ * packages (positional.h) may arrive out of order and leave a gap. */
 bool ac_journal_read_all(struct ac_journal *journal, enum ac_slot_kind kind)
 {
 	uint32_t end = journal->slots[kind].end, count = journal->slots[kind].count;
 	uint32_t wanted = end + (kind == AC_SLOT_COMMAND ? 2 : 1);
 	bool known = true;
 	if (count < wanted && end == count) {
-		wanted += end; /* Double the reads, to need few round trips. */
+		/* All slots read so far are filled, so read twice as many, to find the end in few
+		 * round trips. */
+		wanted += end;
 	}
 	for (uint32_t i = 0; i < wanted && i < AC_JOURNAL_SLOTS; i++) {
 		known = ac_journal_read(journal, kind, i) && known;

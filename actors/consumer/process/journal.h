@@ -28,9 +28,13 @@ enum ac_slot_kind {
 	AC_SLOT_COMMAND,
 	AC_SLOT_STEP,
 	AC_SLOT_RESULT, /* the result of the step with the same slot number */
-	/* The following kinds are flags. They use only slot 0, and their entry is empty. */
-	AC_SLOT_CONTINUE,  /* an operator has accepted the differences between runs */
-	AC_SLOT_CONTESTED, /* a command of an old SDK (positional.h) has differed from its slot */
+	/* The following kinds are flags for the whole event: writing an empty entry into slot 0
+	 * sets the flag. */
+	/* an operator has accepted that a rerun of the event differs from the recorded slots */
+	AC_SLOT_CONTINUE,
+	/* a command of an old SDK (positional.h) has differed from the one stored under its
+	 * number */
+	AC_SLOT_CONTESTED,
 	AC_SLOT_KINDS
 };
 
@@ -44,14 +48,16 @@ enum ac_slot_state {
 
 struct ac_slot {
 	enum ac_slot_state state;
-	/* for the owner's use; 0 until the owner has matched the slot */
+	/* For the code that uses this cache: 0 until that code has matched the slot with an
+	 * operation. ac_journal_find skips the other slots. */
 	uint32_t claim;
 	Troupe__Journal__Entry *entry; /* NULL unless the slot is AC_SLOT_FILLED */
 };
 
 struct ac_journal {
 	const struct ac_request_port *port;
-	uint8_t id[AC_JOURNAL_ID]; /* the id of the event's command number 0 */
+	/* The command id of the first command (number 0) that is sent for the event. */
+	uint8_t id[AC_JOURNAL_ID];
 	char entity[8], cause[28]; /* id of the "$journal" entity, and the event's "SHARD:OFFSET" */
 	struct {
 		struct ac_slot *at;
@@ -60,9 +66,9 @@ struct ac_journal {
 	} slots[AC_SLOT_KINDS];
 	struct ac_calls queued;
 	uint32_t in_flight;
-	/* The error code of a read or write that has failed since the last flush, or 0. Its slot is
-	 * unknown again. NOT_FOUND means that the leader of the entity's shard is too old to have
-	 * "$journal". */
+	/* The error code of a read or write that has failed since the last flush, or 0. The content
+	 * of the slot that it addressed is then unknown again. NOT_FOUND means that the shard's
+	 * leader runs a Troupe version without the entity type "$journal". */
 	uint32_t failure;
 	char why[200];
 	void (*answered)(struct ac_journal *journal);
@@ -73,29 +79,34 @@ struct ac_journal {
 void ac_journal_init(struct ac_journal *journal, const struct ac_request_port *port,
 	const uint8_t id[AC_JOURNAL_ID], void (*answered)(struct ac_journal *journal));
 void ac_journal_done(struct ac_journal *journal); /* nothing may be queued or in flight */
-/* Writes to `out` the id of the event's command with the number `slot`. */
+/* Writes to `out` the command id of command number `slot` among those that the process manager
+ * sends for the journal's event. */
 void ac_journal_command_id(
 	const struct ac_journal *journal, uint32_t slot, uint8_t out[AC_JOURNAL_ID]);
 
-/* Returns a cached slot. The pointer is valid until the next call with a higher slot of the same
- * kind. */
+/* Returns the cache entry of a slot, the numbered place that records one command or step. The
+ * pointer is valid until the next call with a higher slot number of the same kind. */
 struct ac_slot *ac_journal_slot(struct ac_journal *journal, enum ac_slot_kind kind, uint32_t slot);
-/* Returns true if the slot is known to be free or filled. Otherwise queues a read of it. */
+/* Returns true if the cache knows whether the slot (the stored place of one command or step) is
+ * free or filled. Otherwise queues a read of the slot. */
 bool ac_journal_read(struct ac_journal *journal, enum ac_slot_kind kind, uint32_t slot);
-/* Like ac_journal_read, for all slots of commands or all slots of steps. */
+/* Like ac_journal_read, for all slots of one kind: commands or steps. A slot is the numbered place
+ * in which "$journal" records one command or step. */
 bool ac_journal_read_all(struct ac_journal *journal, enum ac_slot_kind kind);
-/* Queues a write of the slot, unless it is filled or already being read or written. Copies `entry`;
- * NULL writes an empty entry. */
+/* Queues a write of `entry` to a slot, the numbered place for one command or step of the event.
+ * Does nothing if the slot is filled, or already being read or written. Copies `entry`; NULL writes
+ * an empty entry. */
 void ac_journal_write(struct ac_journal *journal, enum ac_slot_kind kind, uint32_t slot,
 	const Troupe__Journal__Entry *entry);
 /* Submits the queued reads and writes, and clears `failure`. Returns false if nothing was
  * queued. */
 bool ac_journal_flush(struct ac_journal *journal);
 
-/* Fails the call with UNAVAILABLE, and the reason why the last read or write failed. */
+/* Returns the first slot that the journal's owner has not matched yet (`claim` is 0), and whose
+ * entry matches `entry` at least as well as `likeness`. Returns -1 if there is none. */
 void ac_journal_fail_call(const struct ac_journal *journal, struct ac_call *call);
-/* Returns the first slot whose `claim` is 0 and whose entry matches `entry` at least as well as
- * `likeness`, or -1. */
+/* Returns the first unclaimed slot whose stored entry resembles `entry` at least to the degree
+ * `likeness` (similar, or the same). Returns -1 if there is none. */
 int ac_journal_find(const struct ac_journal *journal, enum ac_slot_kind kind,
 	const Troupe__Journal__Entry *entry, enum ac_likeness likeness);
 

@@ -1,5 +1,6 @@
-/* positional.c - batches the commands of one event, compares them with its slots in "$journal", and
- * holds back those that differ. */
+/* positional.c - batches the commands that a process manager sends for one event, compares each
+ * with the command that the entity "$journal" has recorded under the same number, and holds back
+ * those that differ. */
 #include "actors/consumer/process/positional.h"
 
 #include <stdio.h>
@@ -21,7 +22,8 @@
 #define MARK_BYTE   12u /* the high byte of the event's index in a command id */
 #define MARK        0x80u
 #define NOTES_MAX   16u
-#define NOTE_MS     5000u /* how long an error stays in the status; senders retry each second */
+/* how long an error stays in the status; longer than the second between a sender's retries */
+#define NOTE_MS     5000u
 #define NOTE_TEXT   512u
 #define RETRY_MS    500u
 
@@ -31,13 +33,15 @@ struct command {
 	uint32_t number;
 };
 
-/* The commands for one event. They are checked in batches, and each batch reads "$journal" anew. */
+/* The commands that a process manager has sent for one event. They are compared in batches with the
+ * commands that the entity type "$journal" has recorded for the event (positional.h). Each batch
+ * reads those entries anew. */
 struct check {
 	struct ac_journal journal; /* first */
 	struct rt_post post;
 	struct check *next, **bucket;
 	struct ac_positional *positional;
-	struct ac_calls waiting; /* for the next batch */
+	struct ac_calls waiting; /* the commands that wait for the next batch */
 	struct command *batch;
 	uint32_t count;
 };
@@ -48,7 +52,8 @@ struct table {
 	struct check *buckets[BUCKETS];
 };
 
-/* A call on its way to the thread that checks its event. */
+/* A command that is being posted to the shard thread that checks all commands for the same
+ * event. */
 struct arrival {
 	struct rt_post post; /* first */
 	struct ac_positional *positional;
@@ -184,7 +189,8 @@ static bool check_read(struct check *check)
 	bool contested = false, all_fit = true;
 	for (struct command *at = check->batch; at < check->batch + check->count; at++) {
 		if (at->number == 0) {
-			/* No earlier command can have differed, so write without reading. */
+			/* This is the event's first command, so no earlier one can have differed
+			 * from its stored slot. Write without reading. */
 			ac_journal_write(journal, AC_SLOT_COMMAND, 0, at->entry);
 		} else if (!ac_journal_read(journal, AC_SLOT_COMMAND, at->number)) {
 			(void)ac_journal_read(journal, AC_SLOT_CONTESTED, 0);
@@ -206,9 +212,9 @@ static bool check_read(struct check *check)
 	return journal->queued.count == 0;
 }
 
-/* Returns the slot of "$journal" that has this command under another number, or -1. It searches
- * only after some command of the event has differed from its slot, which suggests that changed code
- * has shifted the numbers. */
+/* Returns the other command number under which "$journal" has stored this command, or -1. Searches
+ * only after some command for the event has differed from the one stored under its number, which
+ * suggests that changed code has shifted the numbers. */
 static int check_find_shifted(struct check *check, const struct command *command)
 {
 	if (!check_has(check, AC_SLOT_CONTESTED)) {
@@ -220,7 +226,8 @@ static int check_find_shifted(struct check *check, const struct command *command
 				   AC_ENTRY_SIMILAR);
 }
 
-/* Queues writes to "$journal" for the batch's commands that no slot has yet. */
+/* Queues a write to "$journal" for each command of the batch that is not recorded there yet, under
+ * its own number or another. */
 static void check_write(struct check *check)
 {
 	struct ac_journal *journal = &check->journal;
@@ -292,8 +299,8 @@ static void check_begin(struct rt_thread *thread, struct rt_post *post)
 	check_advance(&check->journal);
 }
 
-/* Starts the check after the thread's queued work, so that commands that came together are a
- * batch. */
+/* Starts the check only after the work that is queued on the thread, so that commands that arrived
+ * together are checked as one batch. */
 static void check_schedule(struct check *check, const struct ac_request_port *port)
 {
 	ac_journal_init(
@@ -365,7 +372,8 @@ void ac_positional_exempt(uint8_t *command_id)
 
 bool ac_positional_take(struct ac_positional *positional, struct ac_call *call)
 {
-	/* The built-in process managers do not use "$journal". */
+	/* Only the commands of process managers are checked against the entity type "$journal"
+	 * (journal.h), and not those of the built-in process managers. */
 	if (call->done == ac_process_command_answered ||
 		!ac_positional_is_process_command(&call->in)) {
 		return false;

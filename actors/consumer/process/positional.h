@@ -43,19 +43,22 @@ void ac_positional_free(struct ac_positional *positional);
 /* Returns true if the call is a command whose id and depends_on have the form that process managers
  * use. */
 bool ac_positional_is_process_command(const struct pr_call *in);
-/* Exempts a command that is among a run's stored operations from the check, by marking its id. The
- * mark is the highest bit of the event's index, which no real index has. */
+/* Exempts a command from the comparison with "$journal", because it is among a run's stored
+ * operations. To do so, sets the highest bit of the event index inside the command id; no real
+ * index has that bit. */
 void ac_positional_exempt(uint8_t *command_id);
-/* Takes the call for checking, and later passes it to `checked`. Returns false, without taking the
- * call, if it needs no check; the marker of ac_positional_exempt is then cleared from its id. */
+/* Takes the call, checks it, and later passes it to the callback `checked`. Returns false, without
+ * taking the call, if it needs no check. In that case the bit that ac_positional_exempt may have
+ * set in its command id is cleared. */
 bool ac_positional_take(struct ac_positional *positional, struct ac_call *call);
-/* Call this for each response. An old process manager would take BAD_REQUEST or TOO_LARGE for a
- * business refusal, and go on. So for its commands this changes these codes to UNAVAILABLE, which
- * makes it retry until the defect is fixed. The code stays if the target's id is invalid, which no
- * deploy can fix. */
+/* Call this for each response. A process manager of an SDK before 0.7.0 would take BAD_REQUEST or
+ * TOO_LARGE for a business refusal, and go on. So for its commands these codes are changed to
+ * UNAVAILABLE, which makes it retry until the defect is fixed. The code is left unchanged if the
+ * target entity's id is invalid, which no deploy can fix. */
 void ac_positional_review(struct ac_positional *positional, struct ac_call *call);
-/* Appends an alert for each event whose command was recently held back. `first` and the result are
- * as in ac_processes_add_alerts. */
+/* Appends an alert for each event for which this checker has recently failed a process manager's
+ * command, stalling that process manager. `first` and the result are as in
+ * ac_processes_add_alerts. */
 bool ac_positional_add_alerts(struct ac_positional *positional, bool first, struct pr_buffer *out);
 
 #endif

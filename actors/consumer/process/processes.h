@@ -20,7 +20,9 @@ struct ac_process_step {
 	uint64_t offset;
 	uint32_t shard, index; /* the event's shard, and its index within its record */
 	uint32_t key;          /* hash of the process manager's name (ac_process_key) */
-	uint32_t outcome;      /* number of the event's outcome, from 1; 0 for the run of react */
+	/* 0 for the call of `react`; otherwise which call of the `outcome` function for this event,
+	 * from 1 */
+	uint32_t outcome;
 };
 
 struct ac_processes_options {

@@ -1,4 +1,5 @@
-/* readers.c - compares the events for a worker with the declarations in its Join. */
+/* readers.c - checks the events to be sent to a worker against the event declarations in that
+ * worker's Join request. */
 #include "actors/consumer/process/readers.h"
 
 #include <stdio.h>
@@ -174,7 +175,8 @@ void ac_readers_done(struct ac_readers *readers)
 
 /* ---- events ---- */
 
-/* Returns the index of the reader for the event's type, or join->n_reads. */
+/* Returns the index of the worker's declaration (its "reader") for the event's aggregate type, or
+ * join->n_reads if there is none. */
 static size_t readers_find(const struct ac_readers *readers, const struct pr_event *event)
 {
 	size_t index = 0;

@@ -25,22 +25,25 @@ struct ac_readers {
 	const struct ac_registry *registry;
 	const Troupe__Consumers__Join *join;
 	struct ac_event_reader
-		*all; /* one for each of join->reads; a reader without a type checks nothing */
+		*all; /* one for each of join->reads; an entry without a type checks no events */
 	uint64_t hash;
-	char **warning;         /* a warning for the worker's next poll; malloc'd, or NULL */
-	bool warned, held_back; /* whether each kind of warning has been given */
+	char **warning; /* a warning for the worker's next poll; malloc'd, or NULL */
+	/* whether an event that the worker misreads has been reported: one that is delivered anyway
+	 * (`warned`), and one that is withheld (`held_back`) */
+	bool warned, held_back;
 };
 
 /* Describes an event for messages, such as "order/17 event 3 (Placed)". Returns `out`. */
 char *ac_event_label(const struct pr_event *event, char out[AC_EVENT_LABEL]);
 /* Returns the release with the highest version (on a tie, the last to join), or NULL if none. */
 const Troupe__Consumer__Release *ac_newest_release(const Troupe__Consumer__Registration *entry);
-/* Sorts the Join's types, and drops duplicates. */
+/* Sorts the aggregate types in a worker's Join request, and drops duplicates. */
 void ac_join_sort_types(Troupe__Consumers__Join *join);
 
 /* Fails the call and returns false if the Join has too many declarations, or a malformed one. */
 bool ac_readers_check(const Troupe__Consumers__Join *join, struct ac_call *call);
-/* Sets `reads` and `ignored` of the Join's release. The caller frees `ignored`. */
+/* Fills in release->reads and release->ignored from the worker's Join: a hash of its event
+ * declarations, and the events for which it has no handler. The caller frees release->ignored. */
 void ac_readers_describe(const Troupe__Consumers__Join *join, Troupe__Consumer__Release *release);
 /* The Join must have passed ac_readers_check, and must outlive the readers. */
 void ac_readers_init(struct ac_readers *readers, const struct ac_registry *registry,

@@ -69,7 +69,8 @@ static void process_progress_saved(void *owner, const struct ac_call *call)
 	struct ac_process_runner *runner = owner;
 	bool saved = call->out.code == TROUPE__CODE__CODE_OK;
 	if (!saved) {
-		ac_process_moved(runner); /* The save is retried later. */
+		/* Marks the progress as unsaved, so that the save is retried later. */
+		ac_process_moved(runner);
 	}
 	for (uint32_t i = 0; saved && i < runner->options.shard_count; i++) {
 		struct ac_shard_cursor *cursor = &runner->cursors[i];
@@ -165,7 +166,8 @@ static bool process_take_page(struct ac_process_runner *runner, struct ac_projec
 			continue;
 		}
 		if (runner->jobs.open >= AC_PROCESS_COMMANDS && begins_record(page, i)) {
-			/* Too many open commands: read the rest of this shard again later. */
+			/* Too many commands are unfinished: skip this shard's other events, and
+			 * reread them later. */
 			runner->cursors[event->shard].read = event->offset - 1;
 			poll->from[event->shard] = UINT64_MAX;
 			moved = true;
@@ -286,7 +288,8 @@ void ac_process_runner_committed(struct ac_process_runner *runner, uint32_t shar
 		ac_process_wake(runner);
 	} else if (cursor->state == AC_CURSOR_RUNNING && TAILQ_EMPTY(&cursor->jobs->list) &&
 		   !runner->moved && cursor->read > cursor->saved + PASSED_MAX) {
-		ac_process_moved(runner); /* Otherwise a restart would read these records again. */
+		/* Have the checkpoint saved, or a restart would read these records again. */
+		ac_process_moved(runner);
 		ac_process_wake(runner);
 	}
 }

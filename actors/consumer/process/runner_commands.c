@@ -49,8 +49,9 @@ void ac_process_release_job(struct ac_job *job)
 	}
 }
 
-/* Returns true if the command has failed too often and an operator has skipped its event. Call it
- * for a command whose response is not final. */
+/* Returns true if retries of the command should stop: it has failed TRIES_LOGGED times, and an
+ * operator has skipped the event that caused it. Call it for a command whose response would
+ * otherwise lead to a retry. */
 static bool process_gives_up(struct ac_process_runner *runner, const struct ac_job_command *cmd)
 {
 	struct rt_errinfo info = {0};

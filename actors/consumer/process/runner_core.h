@@ -63,7 +63,8 @@ struct ac_process_runner {
 	struct ac_committed committed;
 	uint64_t events, orders, refused;
 	uint32_t halted; /* number of halted shards */
-	bool stalled;    /* true if a command has failed again since jobs.progress was loaded */
+	/* A command keeps failing, so jobs.progress must be loaded again. Cleared by that load. */
+	bool stalled;
 	uint64_t reload_ms;
 };
 

@@ -46,8 +46,9 @@ static bool apply_wants(
 	if (!ac_projection_event_is(event, projection->types, projection->tag)) {
 		return false;
 	}
-	/* Even a type that the projection lists has no aggregate here once a worker has taken over
-	 * its name from a built-in example. */
+	/* Check that this node has the type's aggregate, even if the projection lists the type:
+	 * once a worker has taken over a built-in example's type name, the example cannot decode
+	 * its events. */
 	return projection->raw ||
 	       ac_registry_find(apply->codec.registry, rt_bytes_str(event->type)) != NULL;
 }
@@ -74,7 +75,8 @@ static bool apply_add_json(struct ac_projection_apply *apply, struct troupe_view
 	const struct rt_bytes type = rt_bytes_str(view->type);
 	if (!ac_codec_is_json(stored.payload) &&
 		ac_registry_find(apply->codec.registry, type) != NULL) {
-		/* The aggregate is loaded here, and has already failed to decode it. */
+		/* This node has the aggregate's code, which has already failed to decode the
+		 * event. */
 		return true;
 	}
 	pr_buffer_clear(&apply->json);
@@ -194,12 +196,13 @@ rt_err ac_projection_apply_count_parked(struct ac_projection_apply *apply, struc
 	return RT_OK;
 }
 
-/* Recounts the parked events after a commit, because a removal notice may have dropped some. */
+/* Recounts the parked events after a commit. Applying a removal notice (a feed event that reports
+ * removed data) may have deleted some of them. */
 static void apply_recount(struct ac_projection_apply *apply)
 {
 	if (apply->must_recount && apply->parked > 0) {
 		rt_err err = ac_projection_apply_count_parked(apply, NULL);
-		RT_MAYBE(err != RT_OK); /* The next commit retries the count. */
+		RT_MAYBE(err != RT_OK); /* After a failure, the next commit counts again. */
 	}
 }
 
@@ -447,9 +450,9 @@ static enum ac_projection_result apply_alone(
 
 /* ---- a record in a shared transaction ---- */
 
-/* Handles a record that failed at its event `index`. If that was its `first` applied event, the
- * earlier records of the transaction are committed. Otherwise they cannot be separated from the
- * failed record, and are rolled back. */
+/* Handles a record that failed at its event `index`. If `first` is true, none of the record's other
+ * events was applied: the failed event is undone, and the transaction's earlier records are
+ * committed. Otherwise they cannot be separated from the failed record, and are rolled back. */
 /* NOLINTNEXTLINE(readability-function-size): which event, and what may be done */
 static enum ac_projection_result apply_isolate_failure(struct ac_projection_apply *apply,
 	const struct record *record, uint32_t index, bool first, bool can_park)
@@ -474,8 +477,8 @@ static enum ac_projection_result apply_isolate_failure(struct ac_projection_appl
 	return end == AC_PROJECTION_PAGE_DONE ? then : end;
 }
 
-/* Handles a transaction that the database would not let grow: arranges for the earlier records to
- * be committed without the current one. */
+/* Handles an I/O error of the database in a transaction that already holds earlier records:
+ * arranges for those records to be committed without the current one. */
 static enum ac_projection_result apply_split_transaction(
 	struct ac_projection_apply *apply, bool first)
 {
@@ -545,7 +548,8 @@ static struct record record_at(const struct ac_projection_page *page, size_t at)
 	return record;
 }
 
-/* Returns true if the page is usable for the record's shard and the record is not a duplicate. */
+/* Returns true if the record is to be applied: it is not a duplicate, and its shard belongs to this
+ * instance, is not held back, and has no gap before this page. */
 static bool apply_is_due(struct ac_projection_apply *apply, const struct ac_projection_page *page,
 	const struct record *record)
 {

@@ -72,7 +72,8 @@ struct ac_projection_apply {
 
 	uint64_t applied, batches, duplicates; /* totals since ac_projection_apply_init */
 	uint64_t parked;                       /* the number of parked events in the view */
-	bool must_recount;                     /* a removal notice may have changed `parked` */
+	/* a notice of deleted or erased data may have changed `parked` */
+	bool must_recount;
 	/* The view has dead-lettered a notice of removed data, so it may still contain that
 	 * data. */
 	bool has_skipped;

@@ -107,15 +107,16 @@ static rt_err control_skip(const struct ac_projection_action *action, struct rt_
 }
 
 /* ---- reset ---- */
-/* Returns true if a removal notice for the view lies between the view's position and `to`, or if
- * the feed cannot rule that out. */
+/* Returns true if the view would skip a notice of deleted or changed events by moving from its
+ * position to `to`, or if the feed cannot rule that out. */
 static bool reset_passes_notice(struct ac_projection_runner *runner, const uint64_t *to)
 {
 	const char *const *types = runner->projection->types;
 	const uint32_t count = runner->shard_count;
 	uint64_t *at = RT_MUST(calloc(count, sizeof(*at)));
 	bool *shards = RT_MUST(calloc(count, sizeof(*shards)));
-	/* Read only notices: they pass any tag filter, and no other event has this tag. */
+	/* Read only removal notices: the feed returns them whatever the tag filter is, and no
+	 * ordinary event has the tag TROUPE_DELETED. */
 	const struct ac_projection_feed_request ask = {.position = at,
 		.shard_count = count,
 		.shards = shards,
@@ -135,7 +136,8 @@ static bool reset_passes_notice(struct ac_projection_runner *runner, const uint6
 		if (!is_behind) {
 			break;
 		}
-		/* The feed ends before `to` if this node's replica lags. */
+		/* If the feed ends before `to`, as when this node's replica lags, or cannot be
+		 * read, assume that the reset skips a notice. */
 		passes = !page.more ||
 			 ac_projection_source_fetch(runner->feed.source, &ask, &page, NULL) !=
 				 RT_OK ||

@@ -92,7 +92,7 @@ static bool without_marks(struct rt_bytes *packed)
 		RT_MUST(troupe__read_feed__unpack(NULL, packed->size, packed->data));
 	bool marked = pr_position_unmark(request->position);
 	if (marked) {
-		/* repack in place: it has shrunk */
+		/* Repack into the same buffer; without the marks, the request is shorter. */
 		uint8_t *bytes = (uint8_t *)(uintptr_t)packed->data;
 		packed->size = troupe__read_feed__pack(request, bytes);
 	}
@@ -216,10 +216,11 @@ int ac_projection_source_take_code(
 	return source->lanes[lane].code;
 }
 
-/* Fetches the catalog if the page has an event under an example's name that may be a worker's
- * (example_names.h). Returns a client code. A node that stores events of an example's type learns
- * from their logs whether its catalog is behind. For other nodes one fetch is enough, because no
- * worker can take a name that has events. */
+/* Fetches the catalog if the page has an event whose type has the name of a built-in example, and a
+ * worker may have taken that name over (example_names.h). Returns a client code, such as TROUPE_OK.
+ * A node that stores events of that type learns from the shards' logs whether its catalog is
+ * outdated. Other nodes need only one fetch, because no worker can take over a name that has
+ * events. */
 static int source_check_examples(struct ac_projection_source *source,
 	const struct ac_registry *registry, const struct ac_projection_page *page, char error[320])
 {

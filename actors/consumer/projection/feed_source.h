@@ -45,13 +45,16 @@ RT_NODISCARD rt_err ac_projection_source_open(const char *url, uv_mutex_t *lock,
 void ac_projection_source_close(struct ac_projection_source *source);
 struct troupe_client *ac_projection_source_client(const struct ac_projection_source *source);
 
-/* Sends a request in the lane, and drops the lane's previous request or response. The caller holds
- * the owner's lock. */
+/* Sends a feed request in one of the source's two lanes, POLL (long polls) or PEEK (reads that do
+ * not wait). A lane holds one request, so its previous request or response is dropped. The caller
+ * holds the lock that was passed to ac_projection_source_open. */
 void ac_projection_source_request(struct ac_projection_source *source, enum ac_projection_lane lane,
 	const struct ac_projection_feed_request *ask);
-/* Drops the requests and responses of both lanes. The caller holds the owner's lock. */
+/* Drops the requests and responses of both the long poll and the non-waiting read (the two lanes).
+ * The caller holds the owner's lock. */
 void ac_projection_source_drop(struct ac_projection_source *source);
-/* Returns true if the lane has a request in flight or a response that has not been taken. */
+/* Returns true if the lane, the source's channel for one kind of feed request (POLL or PEEK), has a
+ * request in flight or a response that has not been taken. */
 bool ac_projection_source_busy(
 	const struct ac_projection_source *source, enum ac_projection_lane lane);
 bool ac_projection_source_answered(
@@ -63,10 +66,11 @@ enum ac_projection_lane ac_projection_source_ready(const struct ac_projection_so
 int ac_projection_source_take_code(
 	struct ac_projection_source *source, enum ac_projection_lane lane);
 
-/* Moves the lane's response into *page, including page->upto and page->marks. The lane must have a
- * response, and the caller must not hold the lock. Returns a client code: TROUPE_OK, TROUPE_GONE if
- * the requested position is not in the feed's history, or another error, which `error` describes.
- * May block to bring the registry's catalog up to date. */
+/* Moves the response to the request in `lane` (POLL or PEEK) into *page, including the position at
+ * which the page ends (page->upto and page->marks). That response must have arrived, and the caller
+ * must not hold the lock. Returns a client code: TROUPE_OK, TROUPE_GONE if the requested position
+ * is not in the feed's history, or another error, which `error` describes. May block to bring the
+ * registry's catalog up to date. */
 int ac_projection_source_take_page(struct ac_projection_source *source,
 	const struct ac_registry *registry, enum ac_projection_lane lane, uint32_t shard_count,
 	struct ac_projection_page *page, char error[320]);
@@ -80,8 +84,9 @@ int ac_projection_source_read(struct ac_projection_source *source,
 RT_NODISCARD rt_err ac_projection_source_fetch(struct ac_projection_source *source,
 	const struct ac_projection_feed_request *ask, struct ac_projection_page *page,
 	struct rt_errinfo *info);
-/* Asks the feed whether the request's position is part of its history, and stores the result in
- * *out. Returns RT_E_UNAVAILABLE if the feed cannot tell now. Blocks. */
+/* Asks the feed whether the request's position is part of the feed's history, rather than from
+ * another cluster or from before a restore, and stores the result in *out. Returns RT_E_UNAVAILABLE
+ * if the feed cannot tell now. Blocks. */
 RT_NODISCARD rt_err ac_projection_source_has(struct ac_projection_source *source,
 	const struct ac_projection_feed_request *position, bool *out, struct rt_errinfo *info);
 /* Makes the blocking read `ask`, and parses the position at which its page ends. `marks` may be

@@ -157,12 +157,14 @@ static void model_feed_recovered(struct ac_model *model)
 	uv_mutex_unlock(&model->lock);
 }
 
-/* Requests the next page by a long poll or, with PEEK, at once. The caller holds model->lock. */
+/* Requests the next page of the feed: as a long poll or, if `lane` is AC_PROJECTION_PEEK, without
+ * waiting for events. The caller holds model->lock. */
 static void model_request_page(struct ac_model *model, enum ac_projection_lane lane)
 {
 	bool caught_up = model->status.caught_up;
-	/* While catching up, accept that sweeps remove unread events. Otherwise frequent sweeps
-	 * would restart the replay forever. */
+	/* While catching up, keep since_ms at the present, so that the feed does not report events
+	 * that sweeps removed unread. Otherwise frequent sweeps would restart the replay
+	 * forever. */
 	model->since_ms = caught_up && model->since_ms != 0
 				  ? model->since_ms
 				  : rt_clock_wall_ms() + rt_clock_skipped_ms();
@@ -195,7 +197,9 @@ static void model_forget_all(struct ac_model *model, void *state)
 	uv_mutex_unlock(&model->lock);
 }
 
-/* Discards the state and starts over, because the feed no longer has the model's history. */
+/* Discards the read model's state and rebuilds it from the first event, because the feed cannot
+ * continue from the model's position: the store's history has changed, or unread events were
+ * removed. */
 static void model_reset(struct ac_model *model)
 {
 	struct rt_errinfo info = {0};
@@ -216,12 +220,13 @@ static void model_reset(struct ac_model *model)
 	uv_rwlock_wrunlock(&model->state_lock);
 	if (ac_projection_source_end(
 		    model->source, model->status.shard_count, model->head, &info) != RT_OK) {
-		/* `head` stays outdated, so caught_up may be set too early. */
+		/* `head`, the feed's end, stays outdated, so caught_up may be set too early. */
 		model_feed_failed(model, info.text);
 	}
 }
 
-/* Makes the response to the poll or peek (`lane`) the current page, and asks for the next one. */
+/* Makes the response of `lane`, the long poll or the non-waiting read, the current page. After a
+ * long poll, also requests the next page. */
 static bool model_take_page(struct ac_model *model, enum ac_projection_lane lane)
 {
 	uint32_t count = model->status.shard_count;

@@ -24,7 +24,9 @@ struct ac_model {
 	struct ac_projection_source *source;
 	uv_thread_t thread;
 	uint64_t created_ms; /* wall-clock time */
-	uint64_t since_ms;   /* for ReadFeed.since_ms: when the model was last catching up */
+	/* When the model was last catching up, in Unix ms. Sent as ReadFeed.since_ms, so a read
+	 * fails if a later sweep has removed events that the model has not read. */
+	uint64_t since_ms;
 
 	/* A thread holds the gate while it waits for state_lock. New queries therefore queue behind
 	 * the model's thread, and a stream of queries cannot starve it. Take the gate before `lock`
@@ -49,8 +51,8 @@ struct ac_model {
 	uint64_t retry_ns;
 };
 
-/* Defined in model_query.c for model_status.c. The first function takes model->lock; the caller of
- * the other two must hold it. */
+/* Defined in model_query.c for model_status.c. ac_model_add_position takes model->lock itself; the
+ * caller of the next two functions must hold it. */
 void ac_model_add_position(struct ac_model *model, struct pr_buffer *out);
 uint64_t ac_model_lag_ms(const struct ac_model_status *status);
 /* Returns RT_OK if the model has reached the offsets `wants`, which may be NULL. If not, wakes the

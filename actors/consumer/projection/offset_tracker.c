@@ -132,7 +132,8 @@ void ac_projection_tracker_restart(struct ac_projection_tracker *tracker, const 
 	memcpy(tracker->stored, offsets, size);
 	memcpy(tracker->others, offsets, size);
 	memcpy(tracker->mine, mine, tracker->count * sizeof(*mine));
-	/* The store may have another history now. */
+	/* The logs may have been replaced, as by a restore, so forget their ends and missing
+	 * causes. */
 	memset(tracker->ends, 0, size);
 	memset(tracker->absences, 0, tracker->count * sizeof(*tracker->absences));
 	lift_all(tracker);
@@ -189,8 +190,9 @@ static bool tracker_knows(
 	return wait->place.offset == first->offset && wait->time_ms == first->time_ms;
 }
 
-/* Returns true if the record's causes allow it to be applied. A record that has waited before keeps
- * its earlier wait state. */
+/* Returns true if the causes (`depends_on`) of the record that begins with the event `first` allow
+ * it to be applied. If the record was held back before, that wait continues instead of starting
+ * anew. */
 static bool tracker_judge(
 	struct ac_projection_tracker *tracker, const struct ac_projection_event *first)
 {

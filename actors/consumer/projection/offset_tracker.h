@@ -24,9 +24,12 @@
 #include "proto/json.h"
 
 struct ac_projection_hold {
-	bool held; /* always false for a shard of another instance */
-	/* The wait state of the record that was last held back. For a shard of another instance,
-	 * the wait state of that shard's next record, as last read. */
+	/* the shard's next record waits for its cause; always false for a shard that another
+	 * instance of the projection writes */
+	bool held;
+	/* What the shard's last held-back record waits for (its cause). If another instance of the
+	 * projection writes the shard: what the shard's next record waited for when it was last
+	 * read. */
 	struct ac_cause_wait wait;
 	uint64_t since_ns;
 	/* For a shard of another instance: the earliest time to read its next record again. */
@@ -44,11 +47,12 @@ struct ac_projection_tracker {
 	uint64_t *stored; /* the offsets committed in the database */
 	/* The history marks of `applied` (proto/position.h); 0 if not known. */
 	uint32_t *marks;
-	uint32_t *marked; /* the marks committed in the database */
+	/* the history marks (proto/position.h) that are committed in the database */
+	uint32_t *marked;
 	/* The committed offsets of the shards that other instances write, as last read. */
 	uint64_t *others;
 	struct ac_projection_hold *holds;
-	uint32_t held;  /* the number of shards held back */
+	uint32_t held;  /* the number of shards whose next record waits for its causes */
 	uint64_t *ends; /* the feed's end as last read; the leaders may have more */
 	struct ac_cause_absence *absences;
 	struct ac_causes causes; /* points to the tracker, which therefore must not move */
@@ -89,8 +93,9 @@ static inline bool ac_projection_tracker_usable(
 	return tracker->mine[shard] && !tracker->holds[shard].held &&
 	       from[shard] <= tracker->applied[shard];
 }
-/* Advances every shard for which the page was usable to the page's end `upto`, once its records are
- * applied or filtered out. `marks` are those of `upto`, or NULL. */
+/* Advances to the page's end `upto` every shard for which ac_projection_tracker_usable is true.
+ * Call it once the page's records are applied or filtered out. `marks` are the history marks of
+ * `upto`, or NULL. */
 void ac_projection_tracker_page_done(struct ac_projection_tracker *tracker, const uint64_t *from,
 	const uint64_t *upto, const uint32_t *marks);
 /* Computes in `out` the position from which to request the next page, assuming that the page from
@@ -102,8 +107,8 @@ void ac_projection_tracker_next(const struct ac_projection_tracker *tracker, con
  * applied. Otherwise holds the shard back. */
 bool ac_projection_tracker_admit(struct ac_projection_tracker *tracker,
 	const struct ac_projection_event *first, uint64_t now_ns);
-/* Notes what the next record in a shard of another instance waits for, so that cycles through that
- * shard are found. */
+/* Notes which causes the next record of a shard waits for, when another instance of the projection
+ * applies that shard. Cycles of causes through that shard can then be found. */
 void ac_projection_tracker_note_foreign(
 	struct ac_projection_tracker *tracker, const struct ac_projection_event *first);
 /* Returns the cause that the shard waits for, if the time limit has passed and it is not known
@@ -115,7 +120,8 @@ const struct pr_shard_offset *ac_projection_tracker_doubtful(
 uint32_t ac_projection_tracker_release(struct ac_projection_tracker *tracker);
 /* Lets all blocked shards continue without the events that they wait for. Returns how many. */
 uint32_t ac_projection_tracker_ignore(struct ac_projection_tracker *tracker);
-/* Returns true if a blocked shard waits for an event in a shard that another instance writes. */
+/* Returns true if a blocked shard waits for a cause in a shard whose events another instance of the
+ * projection applies. */
 bool ac_projection_tracker_waits_for_others(const struct ac_projection_tracker *tracker);
 /* ac_projection_tracker_moved returns true if this instance has an offset or mark of the shard that
  * is not committed yet; ac_projection_tracker_dirty returns true if that holds for any shard. */

@@ -22,10 +22,11 @@ struct ac_projections_options {
 	/* A hash of the host name and the data directory, by which a node recognizes the views that
 	 * it wrote itself. */
 	uint64_t home;
-	/* True if the views are stored inside the node's data directory. */
+	/* A view created before this Unix time is suspect: it may have applied a log record that
+	 * the scrub found to be wrong on this node. */
 	bool is_private;
-	/* A view created before this Unix time may have applied a log record that this node had
-	 * stored wrongly (as the scrub found). */
+	/* A view created before this Unix time may have applied a bad log record: one that, as the
+	 * scrub found, differed on this node from the other replicas. */
 	uint64_t outvoted_ms;
 	/* The reserve of free space on the views' disk. A backlog of events is not applied while
 	 * less than half of it is free. */

@@ -60,13 +60,16 @@ bool ac_projection_owner_has_terms(const struct ac_projection_owner *owner, cons
 	return memcmp(owner->marks, marks, owner->shard_count * sizeof(*marks)) == 0;
 }
 
-/* The facts from which the verdict on a non-empty slot is derived. */
+/* The facts that decide which cluster owns the view in a non-empty slot of the database. */
 struct facts {
-	bool claimed;      /* the slot has an owner; older releases stored none */
-	bool same_home;    /* this node stored the owner, perhaps before its data was replaced */
+	/* the slot records which cluster owns it; older Troupe versions did not */
+	bool claimed;
+	/* this node claimed the slot, perhaps before its own store was replaced */
+	bool same_home;
 	bool same_cluster; /* the owner has this cluster's id, or no known id */
-	bool owner_known;  /* the feed accepts the owner's position, or there is no owner */
-	bool rows_known;   /* the feed accepts the view's offsets as part of its history */
+	/* the slot owner's position is in this feed's history, or the slot has no owner */
+	bool owner_known;
+	bool rows_known; /* the feed accepts the view's offsets as part of its history */
 	bool proven, in_use;
 };
 
@@ -77,7 +80,8 @@ static enum ac_projection_verdict owner_verdict(const struct facts *facts)
 		return AC_SLOT_OURS;
 	}
 	if (fits && facts->same_cluster) {
-		/* After a crash, the writer that still looks active is this node's old process. */
+		/* A slot that looks in use is still ours if this node was its writer (`same_home`):
+		 * that is this node's old process, before a crash. */
 		return !facts->in_use || facts->same_home ? AC_SLOT_OURS : AC_SLOT_UNPROVEN;
 	}
 	if (!facts->same_home) {
@@ -86,7 +90,8 @@ static enum ac_projection_verdict owner_verdict(const struct facts *facts)
 	if (facts->in_use) {
 		return AC_SLOT_UNPROVEN; /* Retry later: a killed writer's lease expires soon. */
 	}
-	/* A recovery that lost no events keeps the history, but changes the cluster id. */
+	/* Only the cluster id may differ: a disaster recovery changes it even if no event is
+	 * lost. */
 	return facts->rows_known ? AC_SLOT_OURS : AC_SLOT_ABANDONED;
 }
 
@@ -122,7 +127,8 @@ rt_err ac_projection_owner_check_slot(const struct ac_projection_owner *self, bo
 	rt_err err = probe->shard_count == self->shard_count
 			     ? owner_ask_feed(source, &owner, &probe->position, &facts, info)
 			     : RT_OK;
-	/* Older releases store no owner, so check the Raft terms in the view's offsets too. */
+	/* Older Troupe versions store no owner in a view, so also check the Raft terms in the marks
+	 * of the view's position. */
 	bool by_owner = facts.claimed && ac_projection_owner_has_terms(self, owner.marks);
 	bool by_rows =
 		facts.rows_known && ac_projection_owner_has_terms(self, probe->position.marks);

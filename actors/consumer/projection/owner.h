@@ -19,7 +19,8 @@
 
 struct ac_projection_owner {
 	char cluster[AC_PROJECTION_ID_MAX]; /* The cluster id; "" if not known. */
-	/* A hash of the host name and data directory of the node that stored this owner. */
+	/* A hash of the host name and data directory of the node that recorded this cluster as the
+	 * view's owner. */
 	uint64_t home;
 	uint32_t shard_count;
 	/* The position of the feed's end, one offset for each shard. */
@@ -30,15 +31,16 @@ struct ac_projection_owner {
 void ac_projection_owner_init(struct ac_projection_owner *owner, uint32_t shard_count);
 /* Frees the owner's arrays. A zeroed struct is allowed. */
 void ac_projection_owner_done(struct ac_projection_owner *owner);
-/* Sets the owner's offsets and marks to the feed's current end. A timeout_ms of 0 selects the
- * source's default. */
+/* Sets owner->offsets and owner->marks to the position of the feed's current end. A timeout_ms of 0
+ * selects the default timeout of `source`. */
 RT_NODISCARD rt_err ac_projection_owner_fetch(struct ac_projection_owner *owner,
 	struct ac_projection_source *source, uint32_t timeout_ms, struct rt_errinfo *info);
-/* Returns the owner as the malloc'd text "CLUSTER HOME POSITION", in which the view stores it. */
+/* Returns the owner as the malloc'd text that the view stores: "CLUSTER HOME POSITION", where HOME
+ * is the hash of the node's host name and data directory. */
 char *ac_projection_owner_print(const struct ac_projection_owner *owner);
-/* Parses the text of ac_projection_owner_print. Returns false if it is empty or malformed, or if
- * its position has another number of shards; cluster and home are still set as far as they could be
- * read. */
+/* Parses the text "CLUSTER HOME POSITION" from ac_projection_owner_print. Returns false if it is
+ * empty or malformed, or if POSITION has another number of shards than `owner`. The fields
+ * `cluster` and `home` are still set as far as they could be read. */
 bool ac_projection_owner_parse(struct ac_projection_owner *owner, const char *text);
 /* Returns true if `marks` equal the owner's marks, which means that every shard is in the same Raft
  * term. */
@@ -59,20 +61,25 @@ enum ac_projection_verdict {
 
 struct ac_projection_slot_check {
 	enum ac_projection_verdict verdict;
-	/* This running cluster has claimed the slot or writes to it. */
+	/* True if this very cluster, as it runs now, is known to have claimed the slot or to write
+	 * to it. */
 	bool proven;
-	bool claimed; /* The slot has an owner. Older releases stored none. */
-	/* The offsets of the slot's view are not in this cluster's history. */
+	/* True if the slot records which cluster owns it. Older Troupe versions recorded no
+	 * owner. */
+	bool claimed;
+	/* The offsets stored in the slot's view belong to another history than this cluster's
+	 * logs. */
 	bool rows_foreign;
-	/* The sum of the owner's offsets. It grows with each claim, so it orders claims by time. */
+	/* The sum of the feed offsets that the owning cluster stored when it claimed the slot.
+	 * Offsets only grow, so a later claim has a higher sum. */
 	uint64_t recency;
 	/* The cluster id of the slot's owner; "" if not known. */
 	char cluster[AC_PROJECTION_ID_MAX];
 };
 
-/* Decides whose view the probed slot holds, asking the feed as necessary, and fills *out. `self`
- * describes this cluster and has a recent end of its feed. is_private is true if the view is stored
- * in the node's data directory. */
+/* Decides which cluster owns the view in the slot that `probe` describes, reading the feed if
+ * necessary, and fills *out. `self` describes this cluster, and must hold a recently fetched end
+ * position of its feed. is_private is true if the view is stored in the node's data directory. */
 RT_NODISCARD rt_err ac_projection_owner_check_slot(const struct ac_projection_owner *self,
 	bool is_private, struct ac_projection_source *source, const struct ps_view_probe *probe,
 	struct ac_projection_slot_check *out, struct rt_errinfo *info);

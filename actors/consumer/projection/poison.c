@@ -81,7 +81,7 @@ const struct ac_projection_given_up *ac_projection_poisons_find(
 	uint32_t index)
 {
 	const struct ac_projection_poison *now = &poisons->now;
-	/* Check which record is current: after the page is read again, another may come first. */
+	/* `now` may describe another record, as a reread page can have a different order. */
 	for (size_t i = 0;
 		ac_projection_poisons_is(poisons, shard, offset) && i < now->given_up_count; i++) {
 		uint32_t given_up = now->given_up[i].index;

@@ -36,7 +36,8 @@ struct ac_projection_poison {
 /* The failed records of one projection. A zeroed struct means that no record has failed. */
 struct ac_projection_poisons {
 	struct ac_projection_poison now;
-	/* Records that failed before `now`; each has events that were given up. */
+	/* Records that failed before the one in `now`. Each has events that are no longer retried,
+	 * and that will be parked when the record is applied again. */
 	struct ac_projection_poison *earlier;
 	size_t earlier_count, earlier_cap;
 };
@@ -61,7 +62,8 @@ const struct ac_projection_given_up *ac_projection_poisons_find(
 /* Makes the record the current one again if it failed earlier. Call it before applying a record. */
 void ac_projection_poisons_recall(
 	struct ac_projection_poisons *poisons, uint32_t shard, uint64_t offset);
-/* Forgets the current record, after it has been committed. */
+/* Forgets the failures of the record that was being retried. Call it once that record is committed
+ * to the view. */
 void ac_projection_poisons_solved(struct ac_projection_poisons *poisons);
 void ac_projection_poisons_clear(struct ac_projection_poisons *poisons);
 

@@ -1,5 +1,5 @@
-/* projections.c - opens and closes the runners and read models of a process, and routes verbs and
- * queries to them by name. */
+/* projections.c - opens and closes this process's projection runners and read models, and routes
+ * operators' commands ("verbs") and queries to them by name. */
 #include "actors/consumer/projection/projections.h"
 
 #include <stdlib.h>
@@ -321,7 +321,7 @@ static uint32_t shard_count(struct ac_projections *projections)
 	return count;
 }
 
-/* Appends the entry's short status, and returns its lag in events. */
+/* Appends the short status of one projection or read model, and returns its lag in events. */
 static uint64_t entry_summary(
 	const struct ac_projections *projections, const struct entry *entry, struct pr_buffer *out)
 {
@@ -360,7 +360,7 @@ void ac_projections_refresh_head(struct ac_projections *projections)
 	projections->head_count = count;
 	uv_mutex_unlock(&projections->lock);
 	if (head != NULL) {
-		/* Needs no lock: only this thread changes `head`. */
+		/* This reads projections->head without the lock: only this thread changes it. */
 		projections_nudge(projections);
 	}
 }

@@ -15,8 +15,9 @@
 
 #define RETRY_MS      2u
 #define RETRY_MAX_MS  50u
-#define SHOWN         8u   /* most lagging shards that an error message lists */
-#define CHECK_ONCE_MS 500u /* database timeout for reading the offsets of other instances */
+#define SHOWN         8u /* most lagging shards that an error message lists */
+/* Database timeout for reading the offsets that other instances of the projection have stored. */
+#define CHECK_ONCE_MS 500u
 
 struct ac_projection_queries {
 	struct ac_projection_runner *runner;
@@ -143,7 +144,8 @@ static rt_err query_note_result(struct ac_projection_runner *runner, uint64_t ge
 	if (err != RT_E_CORRUPT || !ps_view_is_on_disk(runner->options->view_url)) {
 		return err;
 	}
-	if (generation == 0) { /* No view was open yet, so the file may be another cluster's. */
+	/* No view is open yet, so the damaged file may belong to another cluster's view. */
+	if (generation == 0) {
 		return rt_errinfo_set(info, RT_E_AGAIN, "the projection is starting");
 	}
 	uv_mutex_lock(&runner->lock);
@@ -258,9 +260,9 @@ static rt_err query_check_once(
 	return err;
 }
 
-/* Returns true while the feed has yet to say whether the view belongs to its history. Once given,
- * that verdict holds through outages of the feed or the database. The caller holds the runner's
- * lock. */
+/* Returns true while the feed has yet to confirm or deny that the view was built from this
+ * cluster's events. Once given, that result holds through outages of the feed or the database. The
+ * caller holds the runner's lock. */
 static bool is_unsure(const struct ac_projection_runner *runner)
 {
 	const struct ac_projection_status *status = &runner->status;
@@ -326,10 +328,13 @@ struct asked {
 	uint64_t until_ns;
 };
 
-/* The runner's published progress just before a query, which the query's snapshot includes. The
- * offsets in the database may be lower, because of events that were filtered out. */
+/* The offsets that the runner had published just before a query; the query's database snapshot
+ * includes all events up to them. The offsets stored in the database may be lower, because of
+ * events that the projection's filter skipped. */
 struct seen {
-	uint64_t *offsets; /* the published offsets, followed by the database's offsets */
+	/* one offset per shard as the runner published it, followed by one per shard from the
+	 * database */
+	uint64_t *offsets;
 	uint64_t parked;
 };
 
@@ -358,9 +363,10 @@ static void query_add_position(struct seen *seen, uint32_t count, struct pr_buff
 	pr_buffer_str(out, "}");
 }
 
-/* Zeroes the offsets in `at` that are known to be in this history, and returns true if any remain.
- * Known are offsets in the feed's current Raft terms, offsets that the feed has confirmed, and
- * offsets without a mark in shards that this node writes. The caller holds the runner's lock. */
+/* Zeroes the offsets in `at` that are known to belong to the feed's history, and returns true if
+ * any other offset remains. An offset is known if its mark is the shard's current Raft term, if the
+ * feed has confirmed it, or if it has no mark and this node writes that shard's part of the view.
+ * The caller holds the runner's lock. */
 static bool query_keep_unknown(const struct ac_projection_queries *queries,
 	const struct ps_view_position *at, uint32_t count)
 {
@@ -392,9 +398,9 @@ static void query_remember(
 	}
 }
 
-/* Checks that the snapshot which a query has read belongs to this cluster's history, regardless of
- * who wrote it and which generation is live now. If it does not, returns RT_E_AGAIN and makes the
- * runner choose its slot again. */
+/* Checks that the database snapshot which a query has read was built from this cluster's events,
+ * regardless of who wrote it and which generation is live now. If it was not, returns RT_E_AGAIN
+ * and makes the runner choose again which slot of the database holds its view. */
 static rt_err query_verify(const struct asked *asked, const struct ps_view_position *at,
 	uint32_t count, struct rt_errinfo *info)
 {

@@ -46,16 +46,17 @@ static rt_err rebuild_hold(struct ac_projection_runner *live, void *arg, struct 
 /* Resumes the live runner, which reopens the view on whichever generation is live. */
 static void rebuild_let_go(struct ac_projection_runner *live)
 {
-	/* Let other instances resume first, because they read that setting from the old
-	 * generation. */
+	/* Clear the setting that excludes other instances before reopening the view, because they
+	 * read that setting from the old generation. */
 	ac_projection_runner_include(live);
 	ac_projection_runner_reopen(live);
 	live->outdated = false;
 	ac_projection_runner_set_state(live, AC_PROJECTION_STARTING, "");
 }
 
-/* Swaps the new generation in, while the builder waits. Runs on the live runner's thread, like all
- * code that writes settings, so that no setting is lost between the generations. */
+/* Makes the new generation live, while the runner that built it (`arg`) waits. Runs on the live
+ * runner's thread, like all code that writes the view's settings, so that no setting is lost
+ * between the generations. */
 static rt_err rebuild_take_place(
 	struct ac_projection_runner *live, void *arg, struct rt_errinfo *info)
 {
@@ -75,7 +76,8 @@ static rt_err rebuild_take_place(
 		RT_MAYBE(err != RT_OK); /* On failure, the lease on the old slot just expires. */
 	}
 	const uint64_t generation = ps_view_generation(builder->view);
-	ps_view_close(builder->view); /* Only one runner may write a generation. */
+	/* The live runner opens this generation next, and only one runner may write to it. */
+	ps_view_close(builder->view);
 	builder->view = builder->apply.view = NULL;
 	rebuild_let_go(live);
 	uv_mutex_lock(&live->lock);
@@ -113,7 +115,8 @@ static void rebuild_give_up(struct ac_projection_runner *runner, const char *why
 	ac_projection_runner_set_state(runner, AC_PROJECTION_ENDED, why);
 }
 
-/* Makes the live runner stop writing. Returns false if it has not stopped yet. */
+/* For the runner that builds a new generation of the view: makes the runner of the live generation
+ * stop writing. Returns false if that runner has not stopped yet. */
 static bool hold_live(struct ac_projection_runner *runner)
 {
 	if (runner->takeover.target == NULL) {
@@ -130,10 +133,10 @@ static bool hold_live(struct ac_projection_runner *runner)
 	return runner->takeover.live_held;
 }
 
-/* Checks that the live view's offsets are in the feed's history. If they are not, the builder need
- * not reach them, but its own offsets must be in that history, because the store may have been
- * replaced during the build. Returns false until the feed has confirmed one of the two
- * positions. */
+/* Checks that the live view's offsets, which the runner that builds the new generation must reach,
+ * are in the feed's history. If they are not, that builder need not reach them, but its own offsets
+ * must be in that history, because the store may have been replaced during the build. Returns false
+ * until the feed has confirmed one of the two positions. */
 static bool check_target(struct ac_projection_runner *runner)
 {
 	struct ac_projection_takeover *takeover = &runner->takeover;
@@ -243,7 +246,8 @@ rt_err ac_projection_runner_exclude(struct ac_projection_runner *runner, struct 
 			info, RT_E_UNAVAILABLE, "the view is not open: %s", runner->status.error);
 	}
 	if (runner->outdated) {
-		return RT_OK; /* No instance of this version writes the view. */
+		/* The view is of another version, so no instance of this version writes it. */
+		return RT_OK;
 	}
 	if (runner->status.instances > 1 || runner->share.leaving) {
 		char text[160];

@@ -153,7 +153,8 @@ void ac_projection_runner_drop_page(struct ac_projection_runner *runner)
 {
 	ac_projection_apply_rollback(&runner->apply);
 	runner->feed.has_page = false;
-	/* A builder assumes that the feed has more events until a page says otherwise. */
+	/* A builder (a runner that rebuilds the view; it has `live` set) assumes that the feed has
+	 * more events until a page says otherwise. */
 	runner->feed.more = runner->live != NULL;
 	uv_mutex_lock(&runner->lock);
 	ac_projection_source_drop(runner->feed.source);
@@ -174,8 +175,8 @@ void ac_projection_runner_reopen(struct ac_projection_runner *runner)
 	uv_mutex_lock(&runner->lock);
 	runner->status.instances = runner->status.mine = 0;
 	if (runner->published.offsets != NULL) {
-		/* The next generation may be behind this one, so callers that wait for a position
-		 * must wait until it is open. */
+		/* The next generation may be behind this one. Zero the published offsets, so that
+		 * callers that wait for a position keep waiting until it is open. */
 		memset(runner->published.offsets, 0,
 			runner->shard_count * sizeof(*runner->published.offsets));
 	}

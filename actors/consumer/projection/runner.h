@@ -47,7 +47,8 @@
 	"a backup, recovered or recreated, or has removed events that the view "                  \
 	"had not got; it is being rebuilt"
 
-/* The most aggregate types that a feed read can filter by, besides the two notice types. */
+/* The most aggregate types that a feed read can filter by. The filter may also have the two
+ * pseudo-types that select notices of removed data. */
 #define AC_PROJECTION_TYPES_MAX 14u
 
 enum ac_projection_state {
@@ -98,7 +99,8 @@ struct ac_projection_status {
 	/* The live tables were built from events that the store no longer has, as after a
 	 * restore. */
 	bool gone;
-	/* The feed has confirmed that the view's position is in its history. */
+	/* The feed has confirmed that the view's position belongs to this cluster's event
+	 * history. */
 	bool confirmed;
 	/* The runner has chosen its place in the database (`slot`), and opened the view there. */
 	bool placed;
@@ -123,14 +125,15 @@ typedef rt_err ac_projection_task_fn(
 /* The runner's progress as published to queries, which see at least this much. The arrays are NULL
  * until the number of shards is known. */
 struct ac_projection_published {
-	/* The committed offsets; valid for the shards that this instance writes. */
+	/* For each shard, the offset up to which the view's database has committed. Valid only for
+	 * the shards whose events this instance applies (`mine`). */
 	uint64_t *offsets;
 	bool *mine;
-	/* The marks (Raft terms) of the feed's end. An offset with such a mark is in this
-	 * history. */
+	/* For each shard, the history mark (Raft term) at the feed's end. An offset with the same
+	 * mark belongs to this cluster's history, and not to one that a restore has discarded. */
 	uint32_t *terms;
-	/* Offsets and marks that the feed has sent or confirmed, which queries need not verify
-	 * again. */
+	/* Offsets, with their history marks, that the feed has sent or confirmed. Queries need not
+	 * check again that these belong to this cluster's history. */
 	struct ac_projection_owner verified;
 };
 
@@ -155,15 +158,16 @@ struct ac_projection_feed_state {
 	struct ac_projection_page page;
 	bool has_page; /* `page` is not fully applied yet */
 	bool more;     /* the feed had more events after the last page */
-	/* The last page came from a read beside the long poll, which may deliver its events
-	 * again. */
+	/* The last page came from an immediate read, made while a long poll was pending. The long
+	 * poll may deliver the same events again. */
 	bool peeked;
 	uint64_t *asked_from[AC_PROJECTION_LANES];
 	/* The feed's end when the runner started or last resumed. */
 	uint64_t *head;
 	bool head_known;
-	/* When the view was created, and when it was last `is_filling`. The later of the two times
-	 * is sent as ReadFeed.since_ms. */
+	/* When the view was created, and when `is_filling` was last true. The later of the two
+	 * times is sent as ReadFeed.since_ms: the read fails if a sweep after that time has removed
+	 * events that the view has not got yet. */
 	uint64_t since_ms, restarted_ms;
 	bool is_filling; /* the view started from the first event, and has not caught up yet */
 	uint32_t backoff_ms;
@@ -189,29 +193,33 @@ struct ac_projection_slot_state {
 	struct ac_projection_owner self;
 	/* The owner stored in the open generation, as last verified. */
 	char *stored;
-	/* The chosen slot lacks the rows of this history, so the view must be built first. */
+	/* The chosen slot has no rows that stem from this cluster's events, so the view must be
+	 * built first. */
 	bool must_build;
 	/* When the runner began to wait to learn which cluster is writing a slot; 0 if it is not
 	 * waiting. */
 	uint64_t unproven_ns;
 	uint64_t renew_ns, measure_ns;
-	_Atomic uint32_t slot; /* The chosen slot. Any thread may read it. */
+	/* The slot of the database that holds this cluster's view. Any thread may read it. */
+	_Atomic uint32_t slot;
 	/* Set by a query that found rows of another history, so that the runner chooses its slot
 	 * again. */
 	_Atomic bool suspect;
 };
 
-/* A builder's progress in replacing the live view (rebuild.c). */
+/* The progress of a builder, the runner that fills a view's new generation, in replacing the live
+ * view (rebuild.c). */
 struct ac_projection_takeover {
 	uint64_t instead_of; /* the generation to replace; 0 for any */
 	bool takes_over;     /* the view to replace belongs to another cluster */
 	bool repairs;        /* the view to replace is damaged */
 	bool sealed;         /* the new tables are crash-safe */
 	bool live_held;      /* the builder has paused the live runner */
-	/* The live view's offsets, which the builder must reach. NULL until the builder first tries
-	 * to pause the live runner. */
+	/* The live view's offsets, which the builder (the runner that fills the new generation)
+	 * must reach. NULL until the builder first tries to pause the live view's runner. */
 	uint64_t *target;
-	uint32_t *marks; /* the history marks of `target` */
+	/* for each offset in `target`, the mark that tells which history it belongs to */
+	uint32_t *marks;
 	/* The feed has confirmed `target` or, if `gone` is set, the builder's own position. */
 	bool known;
 	/* True if `target` is not in the feed's history, so the builder need not reach it. */
@@ -228,7 +236,8 @@ struct ac_projection_repair {
 };
 
 struct ac_projection_runner {
-	/* The next four fields are set at creation, and point to what outlives the runner. */
+	/* The next four fields are set at creation. The objects that they point to outlive the
+	 * runner. */
 	const struct ac_projections_options *options;
 	const struct troupe_projection *projection;
 	/* A second source for blocking reads from any thread, because the runner's own client may
@@ -263,7 +272,8 @@ struct ac_projection_runner {
 	struct ps_view *view;
 	/* The view is of another version of the projection, and is not written. */
 	bool outdated;
-	/* The offsets and this instance's shards must be read from the database again. */
+	/* The view's offsets, and which shards this instance owns, must be read from the database
+	 * again. */
 	bool restart;
 	uint64_t *offsets; /* the offsets stored in the view */
 	/* The history marks of `offsets`; also used for the position of a feed request. */
@@ -302,8 +312,8 @@ void ac_projection_runner_nudge(struct ac_projection_runner *runner);
  * failure has been handled then. */
 bool ac_projection_runner_commit(struct ac_projection_runner *runner);
 void ac_projection_runner_drop_page(struct ac_projection_runner *runner);
-/* Starts a builder in `slot`, which is the runner's own slot, or 0 to take that slot over from
- * another cluster. Returns RT_E_EXISTS if a builder is already running. */
+/* Starts a builder, which rebuilds the view, in `slot`. Pass the runner's own slot, or pass 0 to
+ * take slot 0 over from another cluster. Returns RT_E_EXISTS if a builder is already running. */
 RT_NODISCARD rt_err ac_projection_runner_build(
 	struct ac_projection_runner *runner, uint32_t slot, struct rt_errinfo *info);
 /* Reads the view's offsets and settings, and this instance's share of the shards, from the database
@@ -348,7 +358,8 @@ bool ac_projection_runner_prepare(struct ac_projection_runner *runner);
  * (such as pause) that other instances may have changed. */
 void ac_projection_runner_heartbeat(struct ac_projection_runner *runner);
 /* Returns true if the transaction must be committed now although more events are waiting: it is too
- * large or too old, or a task or heartbeat is due. */
+ * large or too old, the runner has been asked to do other work (`attention`), or a heartbeat is
+ * due. */
 bool ac_projection_runner_is_full(void *runner);
 
 /* ---- runner_slot.c; for a live runner ---- */
@@ -372,7 +383,8 @@ RT_NODISCARD rt_err ac_projection_runner_may_take_over(
 /* Stores this cluster as the owner of the newly built generation, just before it becomes live. */
 RT_NODISCARD rt_err ac_projection_runner_claim_built(
 	struct ac_projection_runner *runner, struct ps_view *built, struct rt_errinfo *info);
-/* Drops the views in the slots above 0 that no instance is using. */
+/* Drops this projection's unused views in the slots above 0. Those slots hold the views of further
+ * clusters that share the database. */
 RT_NODISCARD rt_err ac_projection_runner_drop_slots(
 	struct ac_projection_runner *runner, struct rt_errinfo *info);
 
@@ -381,7 +393,8 @@ RT_NODISCARD rt_err ac_projection_runner_drop_slots(
 void ac_projection_runner_work(struct ac_projection_runner *runner);
 
 /* ---- runner_holds.c ---- */
-#define AC_PROJECTION_HOLDS_MS 10u /* interval at which an idle runner checks held shards */
+/* The interval at which an idle runner checks the shards whose next event waits for its cause. */
+#define AC_PROJECTION_HOLDS_MS 10u
 /* Releases the held shards that need not wait any longer. Call it between pages. Returns false if
  * the database failed; the failure has been handled then. */
 bool ac_projection_runner_watch_holds(struct ac_projection_runner *runner);

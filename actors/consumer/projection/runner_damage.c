@@ -151,7 +151,8 @@ static int damage_ask_for_removals(struct ac_projection_runner *runner)
 	return code;
 }
 
-/* Starts a builder if one is due. Returns the reason if only an operator may start one, or "". */
+/* Starts a rebuild of the damaged view if one is due. Returns "", or the reason why only an
+ * operator may start the rebuild. */
 static const char *damage_rebuild(struct ac_projection_runner *runner)
 {
 	struct ac_projection_repair *repair = &runner->repair;

@@ -56,7 +56,8 @@ static void runner_feed_ask(
 		any = any || runner->share.mine[i];
 	}
 	if (!any) {
-		/* With no shard to read, there is no position for the feed to confirm. */
+		/* No shard is to be read, so the feed need not confirm that the position is in its
+		 * history. */
 		ac_projection_runner_confirm(runner);
 		return;
 	}
@@ -86,8 +87,9 @@ static void runner_feed_ask(
 	uv_mutex_unlock(&runner->lock);
 }
 
-/* Returns the long-poll time. It is short while the runner needs to learn soon that there are no
- * new events: a shard is held, the view is catching up, or the runner is a builder. */
+/* Returns the timeout of the feed's long poll. It is short while the runner needs to learn soon
+ * that there are no new events: while a shard's next record waits for its cause, the view is
+ * catching up, or the runner is rebuilding the view. */
 static uint32_t poll_ms(const struct ac_projection_runner *runner)
 {
 	bool behind =
@@ -95,7 +97,8 @@ static uint32_t poll_ms(const struct ac_projection_runner *runner)
 	return behind ? POLL_BEHIND_MS : POLL_MS;
 }
 
-/* Publishes the page's end as verified, so that queries need not check it against the feed. */
+/* Publishes the position at the page's end as verified to be of this cluster's history, so that
+ * queries need not check that position against the feed. */
 static void runner_feed_vouch(struct ac_projection_runner *runner)
 {
 	const struct ac_projection_page *page = &runner->feed.page;
@@ -164,7 +167,7 @@ static bool runner_feed_is_near(struct ac_projection_runner *runner)
 	}
 	if (ac_projection_source_end(
 		    runner->feed.source, runner->shard_count, runner->feed.head, NULL) != RT_OK) {
-		return false; /* The check is repeated after the next page. */
+		return false; /* The feed's end could not be read; try again after the next page. */
 	}
 	for (uint32_t i = 0; i < tracker->count; i++) {
 		left += runner->feed.head[i] > tracker->applied[i]
@@ -174,8 +177,8 @@ static bool runner_feed_is_near(struct ac_projection_runner *runner)
 	return left <= NEAR_RECORDS;
 }
 
-/* Returns true if the commit can wait until the transaction is full: no query reads a builder's
- * view yet. */
+/* Returns true if the commit can wait until the transaction is full: the feed has more events, and
+ * the runner is building a new generation, which no query reads yet. */
 static bool runner_feed_may_wait(const struct ac_projection_runner *runner)
 {
 	return runner->live != NULL && runner->feed.more;

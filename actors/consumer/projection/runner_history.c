@@ -12,7 +12,8 @@
 
 static const char gone_text[] = AC_PROJECTION_GONE_TEXT;
 
-/* Publishes status.gone, and wakes the callers that wait for the view. */
+/* Publishes status.gone, which means that the view does not match the store's history, and wakes
+ * the callers that wait for the view. */
 static void runner_history_tell(struct ac_projection_runner *runner, bool gone)
 {
 	uv_mutex_lock(&runner->lock);
@@ -38,7 +39,8 @@ void ac_projection_runner_confirm(struct ac_projection_runner *runner)
 	}
 }
 
-/* Empties a builder's view and starts over, because its events came from an earlier history. */
+/* Empties the view that a rebuild is filling, and starts the rebuild over, because the events
+ * applied so far came from an earlier history, such as one that a restore has discarded. */
 static void runner_history_begin_anew(struct ac_projection_runner *runner)
 {
 	struct rt_errinfo info = {0};
@@ -84,8 +86,8 @@ void ac_projection_runner_set_gone(struct ac_projection_runner *runner, bool gon
 		ac_projection_apply_clear_failures(&runner->apply);
 		ac_projection_runner_set_state(runner, AC_PROJECTION_GONE, gone_text);
 	} else if (!gone && state == AC_PROJECTION_GONE) {
-		/* Another instance has rebuilt the view. A builder in this process notices that,
-		 * and ends by itself. */
+		/* Another instance has rebuilt the view. If this process is rebuilding it too, its
+		 * builder notices that, and ends by itself. */
 		ac_projection_runner_set_state(runner, AC_PROJECTION_RUNNING, "");
 	}
 	if (!gone && runner->status.gone) {
@@ -116,7 +118,8 @@ static void runner_history_hear(struct ac_projection_runner *runner)
 	if (code == TROUPE_GONE) {
 		ac_projection_runner_gone(runner);
 	} else {
-		/* If the feed is unreachable, assume that the view is still valid. */
+		/* The feed has confirmed the view's position, or is unreachable. In both cases
+		 * treat the view as valid. */
 		ac_projection_runner_confirm(runner);
 	}
 }
@@ -124,7 +127,8 @@ static void runner_history_hear(struct ac_projection_runner *runner)
 void ac_projection_runner_watch(struct ac_projection_runner *runner, uint64_t until_ns)
 {
 	enum ac_projection_state state = runner->state;
-	/* Do not check a view of a newer version; leave it to programs of that version. */
+	/* Compare an idle view's position with the feed's history, unless a newer version of the
+	 * projection wrote the view: programs of that version check it. */
 	bool wants = state == AC_PROJECTION_PAUSED || state == AC_PROJECTION_OUTDATED ||
 		     (state == AC_PROJECTION_STOPPED && !runner->outdated);
 	uint64_t now = rt_clock_now_ns();
@@ -154,7 +158,8 @@ void ac_projection_runner_auto_rebuild(struct ac_projection_runner *runner)
 		return;
 	}
 	if (outdated) {
-		runner->rebuild.swapped_back = true; /* Rebuild automatically only once. */
+		/* Rebuild an outdated view automatically only once. */
+		runner->rebuild.swapped_back = true;
 	}
 	runner->rebuild.after_ns = now + REBUILD_MS * RT_NS_PER_MS;
 	if (ac_projection_runner_build(runner, runner->slot_state.slot, &info) != RT_OK) {

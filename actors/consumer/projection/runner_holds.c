@@ -7,12 +7,14 @@
 #include "runtime/base/clock.h"
 
 #define OTHERS_MAX_MS 250u
-/* A shard that is blocked for this long may be in a wait cycle through other instances' shards. */
+/* After a shard has waited this long for an event's cause, check for a cycle of such waits through
+ * the shards of the projection's other instances. */
 #define INSPECT_MS    1000u
 #define ALERT_MS      30000u
 
-/* Finds out whether the causes whose time limit has passed exist. A cause before the feed's end
- * exists; for the others, the shard's leader is asked. Returns at the first read that fails. */
+/* For each shard that has waited too long for a cause, finds out whether that cause exists. A cause
+ * before the feed's end does; for any other, the leader of its shard is asked. Stops at the first
+ * read that fails. */
 static void holds_check_causes(struct ac_projection_runner *runner)
 {
 	struct ac_projection_tracker *tracker = &runner->apply.tracker;
@@ -57,9 +59,11 @@ static void holds_read_foreign(struct ac_projection_runner *runner, uint32_t sha
 	ac_projection_page_done(&page);
 }
 
-/* Looks for wait cycles through the shards of other instances. Instances share only their offsets,
- * so each one follows its long-standing holds through those shards itself. All then find the same
- * cycles, and each releases its own records. */
+/* Looks for cycles of shards that wait for each other's events, where some of the shards belong to
+ * other instances of the projection. Instances share only their offsets. So if one of its shards
+ * has been blocked for long, an instance reads the next record of each awaited shard itself, to see
+ * what that waits for. All instances thus find the same cycles, and each unblocks its own
+ * records. */
 static void holds_inspect_others(struct ac_projection_runner *runner, uint64_t now_ns)
 {
 	struct ac_projection_tracker *tracker = &runner->apply.tracker;
@@ -79,8 +83,8 @@ static void holds_inspect_others(struct ac_projection_runner *runner, uint64_t n
 	}
 }
 
-/* Rereads the offsets of other instances if a blocked shard waits for their events. Returns false
- * on a database error. */
+/* Rereads from the database the offsets of the projection's other instances, if a shard is held
+ * back for events that those instances apply. Returns false on a database error. */
 static bool holds_read_others(struct ac_projection_runner *runner, uint64_t now_ns)
 {
 	struct ac_projection_tracker *tracker = &runner->apply.tracker;
@@ -102,7 +106,8 @@ static bool holds_read_others(struct ac_projection_runner *runner, uint64_t now_
 	return true;
 }
 
-/* Publishes how many shards are held, and which one has waited too long. */
+/* Updates the status with the number of shards that are held back to wait for a cause, and names
+ * the first that has waited ALERT_MS or longer. */
 static void holds_publish(struct ac_projection_runner *runner, uint64_t now_ns)
 {
 	const struct ac_projection_tracker *tracker = &runner->apply.tracker;

@@ -16,15 +16,18 @@
 #include "runtime/base/log.h"
 
 #define IN_USE_MS     10000u /* the length of an instance's lease on its shards */
-/* Within this time, a slot's unknown writer shows that it is of this cluster, or its lease
- * expires. */
+/* How long to wait if an unidentified instance is writing to a slot. Within this time that instance
+ * proves to belong to this cluster, or its lease expires. */
 #define UNPROVEN_MS   15000u
 #define AGAIN_MS      250u
 #define RENEW_MS      2000u
-#define RENEW_CALL_MS 500u /* short, so that an unreachable feed does not delay the heartbeat */
+/* Timeout of the call to the feed during a slot's renewal. It is short, so that an unreachable feed
+ * does not delay the heartbeat. */
+#define RENEW_CALL_MS 500u
 #define MEASURE_MS    5000u
 
-/* The probe results and verdicts for the slots that survey_take has examined. */
+/* What survey_take has found out about the database's slots: each slot's contents (`probes`), and
+ * the conclusion drawn from them (`slots`). */
 struct survey {
 	struct ps_view_probe probes[PS_VIEW_SLOTS];
 	struct ac_projection_slot_check slots[PS_VIEW_SLOTS];
@@ -39,14 +42,16 @@ static void slot_survey_done(struct survey *survey)
 	}
 }
 
-/* Refreshes this cluster's id and feed end, and publishes its current Raft terms to queries. */
+/* Fetches this cluster's id and the end of its feed into slot_state.self. Copies the shards'
+ * current Raft terms to runner->published, where queries read them. */
 static rt_err slot_learn_self(
 	struct ac_projection_runner *runner, uint32_t timeout_ms, struct rt_errinfo *info)
 {
 	struct ac_projection_owner *self = &runner->slot_state.self;
 	RT_TRY(ac_projection_owner_fetch(self, runner->control, timeout_ms, info));
-	/* Fetch the id again if the terms have changed, because another cluster may now be at the
-	 * feed's address. Only this thread writes the terms, so no lock is needed. */
+	/* Fetch the cluster id again if the shards' Raft terms have changed, because another
+	 * cluster may now be at the feed's address. Only this thread writes published.terms, so no
+	 * lock is needed. */
 	if (self->cluster[0] == '\0' ||
 		!ac_projection_owner_has_terms(self, runner->published.terms)) {
 		RT_TRY(ac_projection_source_cluster(runner->control, self->cluster, info));
@@ -100,7 +105,8 @@ static rt_err survey_take(
 			(struct ps_view_position){.offsets = rows.offsets, .marks = rows.marks};
 		err = survey_slot(runner, reader, i, survey);
 		survey->probes[i].position = (struct ps_view_position){0};
-		if (i == 0 && err == RT_E_CORRUPT) { /* Go on: this cluster may own another slot. */
+		/* Slot 0 is damaged. Check the others, since this cluster may own one of them. */
+		if (i == 0 && err == RT_E_CORRUPT) {
 			survey->slots[0].verdict = AC_SLOT_FOREIGN;
 			first = err;
 			err = RT_OK;
@@ -131,9 +137,10 @@ static uint32_t survey_find(const struct survey *survey, enum ac_projection_verd
 
 static uint32_t survey_best(const struct survey *survey)
 {
-	/* In a rolling upgrade, an old node that writes nothing cannot prove which cluster it
-	 * belongs to, so new nodes build in another slot. The last node to be upgraded claims slot
-	 * 0, and the others then move there. */
+	/* Prefer slot 0 if it is this cluster's. In a rolling upgrade, an old node there that
+	 * writes nothing cannot prove which cluster it belongs to, so upgraded nodes build the view
+	 * in another slot. The last node to be upgraded claims slot 0, and the others then move
+	 * there. */
 	const struct ac_projection_slot_check *first = &survey->slots[0];
 	bool first_wins = first->proven || (first->verdict == AC_SLOT_OURS && !first->claimed);
 	uint32_t slot = first_wins ? 0 : survey_find(survey, AC_SLOT_OURS);
@@ -247,7 +254,8 @@ static rt_err slot_store_owner(struct ac_projection_runner *runner, struct rt_er
 	return RT_OK;
 }
 
-/* Closes the view, so that the slot is chosen again. Returns false. */
+/* Closes the view after an error, so that the runner chooses its slot again. Always returns false,
+ * for the caller to return. */
 static bool slot_give_up(struct ac_projection_runner *runner, rt_err err, const char *why)
 {
 	if (err == RT_E_FENCED) {
@@ -318,7 +326,8 @@ static rt_err slot_renew(struct ac_projection_runner *runner, struct ac_projecti
 		return RT_OK;
 	}
 	rt_err err = slot_store_owner(runner, info);
-	/* The next renewal verifies the competing claim. */
+	/* RT_E_FENCED: another writer has stored its claim to the slot first. The next renewal of
+	 * this runner's claim verifies that one. */
 	return err == RT_E_FENCED ? RT_OK : err;
 }
 
@@ -334,8 +343,8 @@ bool ac_projection_runner_reclaim(struct ac_projection_runner *runner)
 	if (err != RT_OK) {
 		return slot_give_up(runner, err, info.text);
 	}
-	/* Store the new claim, so that this cluster's other nodes wait for the new generation
-	 * instead of building in another slot. */
+	/* Store this cluster as the slot's owner again, so that its other nodes wait for the new
+	 * generation instead of building one in another slot. */
 	if (slot_learn_self(runner, RENEW_CALL_MS, NULL) == RT_OK) {
 		err = slot_store_owner(runner, &info);
 	}

@@ -12,9 +12,11 @@
 
 #define SHARE_TTL_MS    10000u
 #define SHARE_EVERY_MS  2000u
-/* renewal interval while other instances have yet to give up shards */
+/* The setting "hold" makes one instance the view's only writer for a minute. A hold that ends this
+ * far ahead or more is ignored, because a clock was set back. Ten minutes allow for clock skew. */
 #define SHARE_UNEVEN_MS 250u
-/* Ten times as long as the setting "hold" excludes other instances, to allow for clock skew. */
+/* The view's setting "hold" keeps other instances out until a given time. A time this far ahead is
+ * ignored. The limit is ten times the length of a hold, to allow for clock skew. */
 #define HOLD_MAX_MS     600000u
 
 /* The limits at which a transaction is committed although more pages are waiting. A builder batches
@@ -148,8 +150,8 @@ static void runner_view_opened(struct ac_projection_runner *runner, enum ps_view
 	runner->apply.view = runner->view;
 	runner->apply.interrupt = ac_projection_runner_is_full;
 	runner->apply.arg = runner;
-	/* ac_projection_runner_restart normally loads has_skipped, but never runs for an outdated
-	 * view. */
+	/* ac_projection_runner_restart normally loads has_skipped (a notice of removed data was
+	 * parked), but never runs for a view of another version of the projection. */
 	const bool has_skipped = runner->outdated &&
 				 (ac_projection_apply_count_parked(&runner->apply, NULL) != RT_OK ||
 					 runner->apply.has_skipped);
@@ -180,8 +182,8 @@ static void runner_view_opened(struct ac_projection_runner *runner, enum ps_view
 		ac_projection_runner_set_state(runner, AC_PROJECTION_RUNNING, "");
 	}
 	if (runner->live == NULL) {
-		/* Flag a view that must be rebuilt before status.placed lets the first query
-		 * run. */
+		/* If the view must be rebuilt, mark it as GONE first: setting status.placed below
+		 * lets queries run. */
 		if (state != PS_VIEW_NEWER && runner->slot_state.must_build) {
 			ac_projection_runner_set_gone(runner, true);
 		}
@@ -231,7 +233,8 @@ static bool runner_view_open(struct ac_projection_runner *runner)
 	return false;
 }
 
-/* Reads and applies the settings "gone", "paused" and "hold", which all instances share. */
+/* Reads and applies the view's settings that all instances share: "gone" (the view does not match
+ * the store's history), "paused", and "hold" (only one instance may write for a while). */
 static rt_err runner_view_read_settings(
 	struct ac_projection_runner *runner, struct rt_errinfo *info)
 {
@@ -241,7 +244,7 @@ static rt_err runner_view_read_settings(
 	RT_TRY(runner_view_flag(runner, "paused", &pause, info));
 	RT_TRY(ps_view_setting_get(runner->view, "hold", &held, info));
 	ac_projection_runner_set_gone(runner, gone);
-	/* "hold" has the form "TIME NAME": until that Unix time only instance NAME may write. */
+	/* The setting "hold" is "TIME NAME": until that Unix time only instance NAME may write. */
 	char *name = NULL;
 	uint64_t until = held != NULL ? strtoull(held, &name, 10) : 0;
 	uint64_t now = rt_clock_wall_ms();
@@ -259,7 +262,8 @@ static rt_err runner_view_read_settings(
 	return RT_OK;
 }
 
-/* Schedules the next renewal of this instance's lease. Returns its number of shards. */
+/* Schedules the next renewal of this instance's lease. Returns how many shards this instance
+ * owns. */
 static uint32_t runner_view_plan_renewal(struct ac_projection_runner *runner, uint32_t instances)
 {
 	uint32_t mine = 0;
@@ -299,7 +303,8 @@ rt_err ac_projection_runner_restart(struct ac_projection_runner *runner, struct 
 	runner->restart = false;
 	ac_projection_runner_recovered(runner, true);
 	ac_projection_runner_publish(runner);
-	/* Set these after the offsets, because a status reports a lag once `instances` is set. */
+	/* Set these after publishing the offsets: the status computes a lag from the offsets as
+	 * soon as `instances` is set. */
 	uv_mutex_lock(&runner->lock);
 	runner->status.mine = mine;
 	runner->status.instances = instances;

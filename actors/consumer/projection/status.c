@@ -121,7 +121,8 @@ static bool status_lag(struct ac_projection_runner *runner, struct ac_projection
 		*out_ms = oldest != 0 && now > oldest ? now - oldest : 0;
 	}
 	free(head);
-	return known && !view->status.gone; /* `gone` may have been set meanwhile. */
+	/* The view may have been found meanwhile not to match the store's history (`gone`). */
+	return known && !view->status.gone;
 }
 
 void ac_projection_put_sizes(struct pr_buffer *out, const struct ps_view_sizes *sizes)

@@ -206,11 +206,12 @@ bool ac_adoption_is_done(struct ac_run *run)
 	return false;
 }
 
-/* New process managers go through adoption too, so this looks for traces of an old sender. One
- * trace is a position in the entity process/NAME, unless only an operator's skip stored it
- * (`began_unsaved`). An old sender may also have stopped before saving any position. It can then
- * have worked no earlier than `created_ms`: when the worker registered, or shortly before the
- * module began to wait (module_wait.c). */
+/* Even a new process manager goes through adoption, so this looks for evidence that an old sender
+ * (see the top of this file) ever worked for it. A position in the entity process/NAME is such
+ * evidence, unless only an operator's skip stored it (`began_unsaved`). An old sender may also have
+ * stopped before saving any position. It can then have sent commands no earlier than `created_ms`:
+ * when the worker registered, or shortly before the module began to wait for the feature `runs`
+ * (module_wait.c). */
 uint64_t ac_adoption_doubt_ms(const struct ac_run *run)
 {
 	const struct ac_manager *manager = run->partition->manager;

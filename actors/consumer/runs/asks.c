@@ -294,7 +294,7 @@ struct ac_partition *ac_ask_partition(struct ac_ask *ask)
 	return partition->state == AC_PARTITION_RUNNING ? partition : NULL;
 }
 
-/* Returns false while the runs at the call's offset are not all in memory. */
+/* Returns true once all runs for the events of the record at the call's offset are in memory. */
 static bool ask_has_runs(struct ac_ask *ask, struct ac_partition *partition)
 {
 	if (ask->offset > partition->checkpoint.offset) {
@@ -441,8 +441,9 @@ bool ac_ask_list_at(struct ac_ask *ask)
 
 /* ---- Cancel, Skip and Continue ---- */
 
-/* Ends the run at once if nobody can have begun it, not even an older node (adoption.c). Otherwise
- * only flags the run, so that its function learns of the cancellation and can compensate. */
+/* Ends the run at once if no worker can have begun it, and no node from before the feature `runs`
+ * either (adoption.c). Otherwise only flags the run, so that its function learns of the
+ * cancellation and can compensate. */
 static void ask_cancel(struct ac_run *run)
 {
 	if (run->op_count == 0 && run->session == NULL && !run->is_finishing &&
@@ -485,9 +486,10 @@ static void ask_change_run(const struct ac_ask *ask, struct ac_run *run)
 	} else if (!ac_run_has_ended(run)) {
 		run->retry_ms = 0;
 		run->goes_to_owner = true;
-		/* If a restore suspended the run because values in its event were erased, its
-		 * commands may change. Remember that, so that the Continue which resumes the run
-		 * does not also accept such changes. */
+		/* If a restore suspended the run because values in its event were erased, the run
+		 * may issue different commands when it resumes. Remember that, so that the
+		 * operator's Continue which resumes the run does not also approve those differences
+		 * before they have been shown. */
 		run->head.erased =
 			run->head.erased ||
 			(run->head.held && strcmp(run->head.error, AC_RUN_HELD_FOR_ERASURE) == 0);
@@ -509,8 +511,9 @@ static void ask_change_run(const struct ac_ask *ask, struct ac_run *run)
 	}
 }
 
-/* Fails the call and returns false if the runs at the offset only wait, and have not halted. A
- * Continue for such a run would accept in advance whatever a later deploy does differently. */
+/* Fails the call and returns false if the runs at the offset only wait, and have not halted. The
+ * operator's Continue lets a run differ from its stored operations, so for such a run it would
+ * approve in advance whatever a later deploy does differently. */
 static bool ask_has_difference(struct ac_ask *ask, const struct ac_partition *partition)
 {
 	struct ac_run *run = ac_partition_find(partition, ask->offset, NULL);

@@ -9,7 +9,8 @@
 #include "runtime/base/text.h"
 
 #define LOOKUPS_MAX 5u
-#define DOUBT_MS    2000u /* no shard fills its deduplication window in less time */
+/* a shard remembers a command id for at least this long, even under full load */
+#define DOUBT_MS    2000u
 #define SKEW_MS     1000u /* allowed difference between the clocks of two leaders */
 /* A safety margin, in records, within the deduplication window. The target's shard may write this
  * many between confirming that it would deduplicate a command and receiving that command. */
@@ -115,7 +116,7 @@ void ac_command_send(struct ac_op *op, ac_request_done *done)
 		return;
 	}
 	if (!run->head.adopted || row->by_worker) {
-		/* Only commands of runs taken over from "$journal" are checked against it. */
+		/* Skip the check against "$journal", which only runs imported from there need. */
 		ac_positional_exempt(id);
 	}
 	ac_request_send(&runs->requests, &op->request, &in, done, op);
@@ -141,9 +142,9 @@ static bool edge_visit(void *arg, uint64_t offset, struct rt_bytes bytes)
 	struct edge_read *read = arg;
 	struct ps_record record;
 	(void)offset;
-	/* Skip records without a usable wall time. Raft's own records have a monotonic time. A
-	 * record from `troupe restore --only` has the time of its copying only in its stored
-	 * response, which a sweep may have removed. */
+	/* Skip records that lack the wall time at which they were written. Raft's own records have
+	 * a monotonic time. A record copied by `troupe restore --only` keeps the time of the copy
+	 * in place of a stored response (record.answer), which a sweep may have removed. */
 	if (ps_record_decode(bytes, &record) == RT_OK && record.kind == PS_KIND_COMMAND &&
 		record.time_ms != 0 &&
 		(!ac_copy_is_record(&record) || record.answer.size == AC_COPY_TIME_BYTES)) {
@@ -220,8 +221,9 @@ static void command_confirmed(void *owner, const struct ac_call *call)
 	free(text);
 }
 
-/* Returns true if the target would deduplicate a repeat of the command. Otherwise asks the target's
- * shard, unless a request is in flight or the backoff has not passed. */
+/* Returns true if the command may be sent again, because its target entity would recognize a
+ * duplicate. If that is in doubt, returns false and asks the target's shard whether it still
+ * remembers command ids that old, unless such a request is in flight or is backing off. */
 static bool command_may_repeat(struct ac_op *op)
 {
 	struct ac_runs *runs = ac_run_engine(op->run);
@@ -290,7 +292,8 @@ void ac_command_run(struct ac_op *op)
 		ac_run_is_after(run, op->retry_ms)) {
 		op->sent_ms = ac_runs_now_ms(ac_run_engine(run));
 		if (op->row.by_worker || command_may_repeat(op)) {
-			/* If the worker sent the command, this is only a harmless lookup. */
+			/* If the worker has already sent the command itself, sending it again only
+			 * looks up its result. */
 			ac_command_send(op, command_answered);
 		}
 	}

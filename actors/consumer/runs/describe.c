@@ -147,8 +147,9 @@ static struct ac_op *describe_find_op(const struct ac_run *run, uint32_t *out_co
 			*out_count = 1;
 			return op;
 		}
-		/* Leave out the commands that an older worker (relay.h) sends itself, because it
-		 * does not report which of them have completed. */
+		/* Leave out the commands that a worker with an older package (relay.h) sends to
+		 * their entities itself, because that worker does not report which have
+		 * completed. */
 		if (ac_op_is_pending(op) && !(op->row.by_worker && run->session != NULL)) {
 			*out_count += rank > 0;
 			best = rank > best_rank ? op : best;

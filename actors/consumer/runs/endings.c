@@ -109,7 +109,8 @@ void ac_run_end(struct ac_run *run, Troupe__Runs__Ending ending)
 	ac_run_wake(run);
 }
 
-/* A skipped run keeps no user data, so an erasure need not wait for its row to expire. */
+/* Ends the run as skipped, and clears its operations, error and result. The run thus keeps no user
+ * data, so an erasure need not wait for its row to expire. */
 void ac_run_skip(struct ac_run *run)
 {
 	if (!ac_run_has_ended(run)) {
@@ -117,7 +118,7 @@ void ac_run_skip(struct ac_run *run)
 	}
 	for (uint32_t i = 0; i < run->op_count; i++) {
 		/* Do not remove a wait's watch (watches.c), but let it expire. If the skip is never
-		 * committed, the run still needs the watch to be woken. */
+		 * committed, the run goes on waiting, and only that watch can wake it. */
 		run->ops[i]->row.watching = run->ops[i]->has_watch = false;
 		run->ops[i]->gate = 0;
 		ac_op_clean_up(run->ops[i]);

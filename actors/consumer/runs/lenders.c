@@ -11,7 +11,8 @@
 #include "actors/entity/reply.h"
 
 #define POLL_MS     1000u
-#define BURST_US    10000u /* how far a rate limit may catch up, because timers fire late */
+/* Timers fire late, so permits that became due up to this long ago are still granted. */
+#define BURST_US    10000u
 #define LENDERS_MAX 65536u
 
 struct borrower {
@@ -26,8 +27,10 @@ struct ac_lender {
 	LIST_ENTRY(ac_lender) in_shard;
 	struct ac_run_shard *shard;
 	Troupe__Runs__Limit *limit;
-	TAILQ_HEAD(, borrower) borrowers; /* the borrower that has waited longest is first */
-	uint64_t next_us;                 /* when the rate allows the next permit */
+	/* the threads that borrow permits for steps under this limit; the one that has waited
+	 * longest is first */
+	TAILQ_HEAD(, borrower) borrowers;
+	uint64_t next_us; /* when the rate allows the next permit */
 	struct rt_timer timer;
 };
 
@@ -124,7 +127,8 @@ static void lender_run(struct rt_thread *thread, struct rt_timer *timer)
 	struct ac_lender *lender = RT_CONTAINER(timer, struct ac_lender, timer);
 	const struct ac_run_shard *shard = lender->shard;
 	const uint64_t now_ms = rt_thread_now_ms(thread);
-	/* In the first term there is no earlier leader whose permits could still be held. */
+	/* Lend no permits until an earlier leader's have expired. The first term has no such
+	 * leader. */
 	const uint64_t open_ms = shard->shard->term > 1 ? shard->led_ms + AC_PERMIT_LEASE_MS : 0;
 	const uint64_t paced_ms = (lender->next_us + 999) / 1000;
 	uint64_t next_ms = now_ms + POLL_MS;

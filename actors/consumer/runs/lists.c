@@ -198,8 +198,9 @@ static bool entity_prepare(struct ac_run_shard *shard, struct ac_run_load *load)
 	return true;
 }
 
-/* Reads the entity's runs. Replaces each alias (run_rows.h) with the name in its checkpoint,
- * because the process manager may not be in memory to supply the name. */
+/* Reads the entity's runs. Rows store an alias (run_rows.h) for a process manager whose name is not
+ * valid in a row's name. Replaces each alias with the real name from the checkpoint row, because
+ * the process manager may not be in memory to supply the name. */
 static rt_err entity_work(struct ac_run_load *load)
 {
 	const struct lists_read *read = load->request;
@@ -253,7 +254,8 @@ static void entity_finish(struct ac_run_load *load)
 	const struct ac_found *found = load->found;
 	struct page page;
 	page_init(&page, load->ask, lists_limit(load->ask->message));
-	/* If more rows are on disk, the last row that was read begins the next page. */
+	/* If more rows are on disk, leave the last row that was read for the next page, unless it
+	 * is the only row. */
 	for (; found != NULL && !page_is_full(&page) &&
 		(found->next != NULL || !load->more || found == load->found);
 		found = found->next) {

@@ -43,7 +43,8 @@ void ac_load_set_partition(struct ac_run_load *load, struct ac_partition *partit
 	load->process = ac_load_copy(load, manager->in_rows);
 	load->json = ac_manager_is_json(manager);
 	load->wants_triggers = true;
-	/* Move the partition to the end, so that the others are served first next time. */
+	/* Move this process manager to the end of the shard's list, so that the others load first
+	 * next time. */
 	TAILQ_REMOVE(&partition->shard->partitions, partition, in_shard);
 	TAILQ_INSERT_TAIL(&partition->shard->partitions, partition, in_shard);
 }
@@ -312,8 +313,9 @@ static void loads_unbar(struct rt_thread *thread, struct rt_post *post)
 	ac_run_shard_wake(shard);
 }
 
-/* Asks the kinds of load, round-robin, until one has something to read. Usually none has, so the
- * allocated struct is kept in runs->spare for the next time. */
+/* Chooses the shard's next disk read (a load): asks each kind of load, round-robin, until one has
+ * something to read. Usually none has, so the allocated struct is kept in runs->spare for the next
+ * time. */
 static void loads_choose(struct ac_run_shard *shard)
 {
 	struct ac_runs *runs = shard->runs;

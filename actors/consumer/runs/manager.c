@@ -232,13 +232,14 @@ static void manager_read_failed(struct ac_manager *manager, const struct ac_call
 
 static void manager_skips_forgotten(void *owner, const struct ac_call *call)
 {
-	(void)call; /* The next read shows whether the skip was removed. */
+	/* Ignore the response: the next read of process/NAME shows whether the skip was removed. */
+	(void)call;
 	ac_runs_wake(((struct ac_manager *)owner)->runs);
 }
 
-/* Removes one skip that has been carried out from the entity process/NAME, where operators store
- * the events that a module's process manager must skip. That entity drops a skip when its offset
- * for the shard reaches it, so this advances the offset. */
+/* The entity process/NAME lists the events that operators have told a module's process manager to
+ * skip. This removes one event that has been skipped from that list. The entity drops an event once
+ * its stored offset for the shard reaches the event, so this function advances that offset. */
 static void manager_forget_skips(struct ac_manager *manager)
 {
 	const Troupe__Process__Progress *progress = manager->progress;
@@ -351,9 +352,9 @@ static void manager_registry_read(void *owner, const struct ac_call *call)
 					 : now == NULL || !old->paused != !now->paused ||
 						   strcmp(old->copy_of, now->copy_of) != 0;
 	troupe__consumer__table__free_unpacked(table, NULL);
-	/* The registration is new, or has been given a start position. That position was written to
-	 * process/NAME first, so the cached progress is outdated. Dropping it keeps runs from
-	 * starting until it has been read again. */
+	/* The registration is new, or has been given a start position. That position was first
+	 * written to the entity process/NAME, so manager->progress, the cached state of that
+	 * entity, is outdated. Drop it, so that no run starts until it has been read again. */
 	if (now != NULL && (old == NULL || old->created_ms != now->created_ms ||
 				   strcmp(old->copy_of, now->copy_of) != 0)) {
 		troupe__process__progress__free_unpacked(manager->progress, NULL);

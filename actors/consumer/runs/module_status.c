@@ -21,7 +21,8 @@ struct totals {
 	struct pr_buffer halted_at;
 };
 
-/* Returns the first halted run whose `differs` flag has this value, or NULL. */
+/* Returns the first halted run whose replay differs from its stored operations or, if `differs` is
+ * false, the first that has halted for another reason. Returns NULL if there is none. */
 static const struct ac_run *module_halted_run(const struct ac_partition *partition, bool differs)
 {
 	const struct ac_run *run, *first = NULL;
@@ -127,8 +128,9 @@ void ac_runs_add_modules(const struct ac_runs *runs, bool first, struct pr_buffe
 	}
 }
 
-/* Appends the alert for a halted run, with advice. The advice is left out if the replay has
- * differed or a recovery has suspended the run, because the run's error then has its own. */
+/* Appends the alert for a halted run, with advice on how to fix it. The advice is left out if the
+ * run's replay did not match its stored operations, or if a recovery has suspended the run, because
+ * the run's error text then includes advice already. */
 static void module_add_alert(const struct ac_run *run, struct pr_buffer *out)
 {
 	const char *name = run->partition->manager->name;
@@ -146,7 +148,9 @@ static void module_add_alert(const struct ac_run *run, struct pr_buffer *out)
 	pr_buffer_clear(&text);
 }
 
-/* Adds at most one alert that a renamed module gets no events. Returns the new value of `first`. */
+/* Adds at most one alert, which says that a C module's process manager gets no events because it
+ * looks like a renamed one. Returns the new value of `first`, which is true while the JSON array is
+ * empty. */
 static bool module_add_start_alert(
 	const struct ac_manager *manager, bool first, struct pr_buffer *out)
 {

@@ -15,8 +15,9 @@
 
 #define KEY_MAX    (AC_PROCESS_NAME_MAX + sizeof("module "))
 #define RETRY_MS   500u
-/* The stored time is this much earlier than the start of the wait, to cover the older node's
- * unsaved work. A node that had handled events for longer would have saved a position. */
+/* The stored time is this much earlier than the start of the wait for the feature `runs`, because a
+ * node of an older version may have sent commands just before, without saving its position. A node
+ * that had handled events for longer than this would have saved a position. */
 #define EARLIER_MS 60000u
 
 static char *wait_key(const struct ac_module *module, char key[KEY_MAX])
@@ -46,10 +47,12 @@ uint64_t ac_module_wait_since_ms(
 static void wait_stored(void *owner, const struct ac_call *call)
 {
 	(void)owner;
-	(void)call; /* The next read shows whether the row exists. */
+	/* The result is ignored: the next read of the registry shows whether the row was stored. */
+	(void)call;
 }
 
-/* Writes the row, on condition that the registry's sequence number is still `seq`. */
+/* Writes the registry row that says since when the process manager has waited for the feature
+ * `runs`, on condition that the registry's sequence number is still `seq`. */
 static void wait_store(struct ac_module *module, uint64_t seq)
 {
 	char key[KEY_MAX];
@@ -88,8 +91,8 @@ void ac_module_wait_note(struct ac_module *module)
 	const uint64_t now_ms = ac_runs_now_ms(module->runs);
 	if (module->waits_since_ms == 0) {
 		module->waits_since_ms = ac_runs_time(module->runs)->wall_ms;
-		/* Delay the first read: a single node turns the feature on sooner, and then needs
-		 * no row. */
+		/* Delay the first read of the registry. A single node turns the feature `runs` on
+		 * within that delay, and then need not store since when it has waited. */
 		module->retry_ms = now_ms + RETRY_MS;
 	}
 	if (module->request == NULL && now_ms >= module->retry_ms) {

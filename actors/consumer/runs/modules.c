@@ -186,7 +186,8 @@ void ac_modules_init(struct ac_runs *runs)
 	}
 	runs->modules = RT_MUST(calloc(count + 1, sizeof(*runs->modules)));
 	for (uint32_t i = 0; (process = ac_process_at(registry, i)) != NULL; i++) {
-		/* Of two with one name, which the registry has warned of, only the first can run. */
+		/* If two process managers share a name, only the first can run; the registry has
+		 * already warned of that. */
 		if (ac_registry_module_of(process) != NULL &&
 			ac_modules_find(runs, process->name) == NULL) {
 			module_init(&runs->modules[runs->module_count++], process, runs);

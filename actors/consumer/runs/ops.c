@@ -10,7 +10,8 @@
 #define RETRY_MS      20u
 #define RETRY_MAX_MS  1000u
 #define WARN_FAILURES 4u
-#define WARN_MS       1000u /* an attempt that fails after so long is reported at once */
+/* warn without waiting for WARN_FAILURES if a failed attempt took this long */
+#define WARN_MS       1000u
 
 static char *op_put_text(uint8_t **at, const char *text)
 {
@@ -88,8 +89,8 @@ void ac_op_append(struct ac_run *run, struct ac_op *op)
 	if (row->kind == AC_OP(COMMAND) && row->slot >= run->next_slot) {
 		run->next_slot = row->slot + 1;
 	}
-	/* A stored error means that the operation was already failing under an earlier leader. The
-	 * time is unknown, so use 1, which is long ago. */
+	/* A stored error means that the operation was already failing under an earlier leader.
+	 * Since when is unknown, so failing_ms becomes 1, a time long ago. */
 	op->failing_ms = row->error[0] != '\0';
 	ac_run_add_bytes(run, sizeof(*op) + AC_RUN_TEXT + row->payload.len + row->result.len +
 				      row->entry.len + strlen(row->metadata));

@@ -10,7 +10,8 @@
 #include "proto/validate.h"
 
 #define RENEW_MS   1000u
-#define REPLACE_MS 10u /* a call in flight for longer is long-polling, and may be replaced */
+/* a Borrow call in flight for longer than this is a long poll, which a newer call may replace */
+#define REPLACE_MS 10u
 #define RETRY_MS   100u
 
 struct ac_permits {
@@ -27,7 +28,8 @@ struct ac_permits {
 	uint64_t lingering_ms;
 
 	struct ac_request *request;
-	uint32_t told_held, told_wanted; /* the counts that the lender was last told */
+	/* `held` and `wanted` as last reported to the shard leader that enforces the limit */
+	uint32_t told_held, told_wanted;
 	uint64_t sent_ms, retry_ms;
 	struct rt_timer timer;
 };

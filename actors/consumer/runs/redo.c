@@ -90,8 +90,9 @@ static void redo_wait(struct ac_op *op)
 	op->row.offset = 0;
 }
 
-/* Repeats the lost operations, and returns true when none is left. A lost command that has no
- * stored outcome is only unflagged here, because commands.c sends all pending commands. */
+/* Repeats the run's operations whose command record or awaited event a recovery has lost, and
+ * returns true when none is left. For a command without a stored outcome it only clears the flag
+ * `lost`, because commands.c sends all pending commands. */
 static bool redo_ops(struct ac_run *run)
 {
 	for (uint32_t i = 0; i < run->op_count && !run->head.held; i++) {
@@ -161,9 +162,10 @@ static void redo_differ(struct ac_run *run, const char *what)
 		what, ac_run_label(run, label), label);
 }
 
-/* A recovery may keep a command's effect but lose the run's stored operation for it. This compares
- * a new command with such a command of the same number. Only the target entity is compared, because
- * that entity itself rejects a different command under the same id. */
+/* A recovery may keep a command in its target entity but lose the run's stored operation for it.
+ * Returns false, and halts the run, if the new command `op` has the same number in the run as such
+ * a command, but another target. Only the target entity is compared, because that entity itself
+ * rejects a different command under the same id. */
 bool ac_redo_admits(struct ac_run *run, struct ac_op *op)
 {
 	const ProtobufCBinaryData *sent = &run->head.unjournaled;

@@ -63,7 +63,7 @@ static const char *replay_defect(const struct ac_run *run, const Troupe__Runs__T
 		return replay_wait_defect(message);
 	}
 	if (strcmp(message->type, AC_RUNS_TYPE) == 0) {
-		/* The node would send such a command with all permissions. */
+		/* The node would send a command to this internal type with all permissions. */
 		return "a run may not send commands to " AC_RUNS_TYPE;
 	}
 	if (strlen(message->name) > PR_ID_MAX || strchr(message->name, '\n') != NULL ||
@@ -135,7 +135,9 @@ static enum ac_likeness replay_compare_ops(struct ac_op *old, struct ac_op *now)
 		return is_equal && a->entry.len == 0 && replay_has_same_target(a, b)
 			       ? AC_ENTRY_SAME
 			       : ac_entry_compare(ac_op_entry(old), ac_op_entry(now));
-	case AC_OP(STEP): /* The new code may have added or removed the step's arguments. */
+	/* An empty payload on one side counts as similar: new code may have added or removed the
+	 * step's arguments. */
+	case AC_OP(STEP):
 		return is_equal                                     ? AC_ENTRY_SAME
 		       : a->payload.len == 0 || b->payload.len == 0 ? AC_ENTRY_SIMILAR
 								    : AC_ENTRY_OTHER;
@@ -148,8 +150,8 @@ static enum ac_likeness replay_compare_ops(struct ac_op *old, struct ac_op *now)
 	}
 }
 
-/* Returns false for operations that new code may add or drop without halting the run: patches,
- * timeouts, and those whose absence an operator has accepted. */
+/* Returns false for operations that new code may add or drop without halting the run: the notes
+ * that `patched(name)` leaves, timeouts, and operations whose absence an operator has accepted. */
 static bool replay_counts(const struct ac_op *op)
 {
 	return op->row.kind != AC_OP(PATCH) && !op->row.waived &&
@@ -314,9 +316,9 @@ static void replay_add(struct ac_run *run, struct ac_claim *claim)
 		return;
 	}
 	row->time_ms = time->wall_ms;
-	/* Nodes before 0.7.0 recorded nothing in "$journal", so one of them may have sent this
-	 * command already. They knew only commands, so this cannot be the case once the run has any
-	 * other operation. */
+	/* Nodes before 0.7.0 sent commands without recording them in the entity "$journal", so such
+	 * a node may have sent this command already. Their runs had only commands, so this is ruled
+	 * out once the run has any other kind of operation. */
 	const uint64_t doubt_ms = ac_adoption_doubt_ms(run);
 	if (row->kind == AC_OP(COMMAND) && run->op_count == run->commands && doubt_ms != 0) {
 		row->time_ms = op->doubt_ms = doubt_ms;
@@ -405,8 +407,10 @@ static uint64_t replay_grace_ms(const struct ac_run *run, const struct ac_op *op
 	return HOLD_MS + (gap_ms < GAP_MAX_MS ? gap_ms : GAP_MAX_MS);
 }
 
-/* Returns true while the next outcome must wait for the function to repeat an earlier operation
- * that followed something unrecorded, such as a plain timer. */
+/* Returns true while the replay must hold back the next outcome, because the function has yet to
+ * request an earlier stored operation again. This applies to operations that the function first
+ * requested after waiting for something that is not recorded, such as a timer of its own language
+ * (AC_FLAG_FOREIGN). The wait is limited. */
 static bool replay_awaits_foreign(struct ac_run *run)
 {
 	for (uint32_t i = 0; run->unclaimed > 0 && !run->is_strict && i < run->op_count; i++) {
@@ -428,9 +432,9 @@ static bool replay_awaits_foreign(struct ac_run *run)
 
 /* ---- held operations ---- */
 
-/* Returns true if it is pointless to keep a request held: the function is idle, waits for nothing
- * but its operations, and has got the outcomes of all that it has claimed. So it cannot claim
- * another stored operation. */
+/* Returns true if it is pointless to keep holding back an operation that the run's function has
+ * requested. That is so if the function is idle, waits for nothing but its operations, and has got
+ * the outcomes of all that it has claimed: it then cannot claim another stored operation. */
 static bool replay_is_blocked(const struct ac_run *run)
 {
 	bool is_blocked = run->is_idle && run->is_strict;
@@ -574,9 +578,10 @@ static struct ac_op *replay_next(const struct ac_run *run, bool only_claimed)
 	return next;
 }
 
-/* Delivery stops at the outcome of an operation that the function has not requested again. It goes
- * past that outcome only once the function is idle, because changed code may never request the
- * operation. An older worker (relay.h) gets only the results of steps, each after its commit. */
+/* Sends the outcomes of the run's operations to the worker, in their stored order. Stops at an
+ * operation that the replayed function has not requested yet. Skips that operation once the
+ * function is idle, because changed code may never request it. An older worker (relay.h) gets only
+ * the results of steps, each after its commit. */
 void ac_replay_deliver(struct ac_run *run)
 {
 	for (uint32_t i = 0; run->session->is_relayed && i < run->op_count; i++) {

@@ -16,10 +16,13 @@
 #define INLINE_BYTES  2048u /* most bytes of operations stored in the run's main row (Head) */
 #define ROW_BYTES     1024u /* upper bound for a row's size, without payloads and errors */
 #define SOON_MS       50u
-#define NEXT_MS       1000u /* how long an outcome may wait to share the next operation's write */
+/* how long storing an operation's outcome may be delayed, so that one write also stores the run's
+ * next operation */
+#define NEXT_MS       1000u
 #define SLOW_MS       1000u /* a run gets a row after this time, so the checkpoint can pass it */
-#define SPILL_MS      5000u /* like SLOW_MS, for a queued run, whose row is costly to reload */
-#define HEAD_OPS      9u    /* field number of Head.ops */
+/* the same delay as SLOW_MS, but for a queued run; longer, because its row is costly to reload */
+#define SPILL_MS      5000u
+#define HEAD_OPS      9u /* field number of Head.ops */
 
 /* ---- records ---- */
 
@@ -142,9 +145,9 @@ static void rows_mark(struct ac_run *run)
 	}
 }
 
-/* Makes sure that the entity's earlier unfinished runs get rows before this run does. A new leader
- * starts an entity's first stored run before it has reread the log, and would otherwise start this
- * run out of order. */
+/* Makes sure that the earlier unfinished runs for the same entity are stored before this run is. A
+ * new leader starts an entity's first stored run before it has reread the log, so it would
+ * otherwise start this run ahead of the earlier ones. */
 static void rows_mark_ahead(const struct ac_run *run)
 {
 	for (struct ac_run *ahead = TAILQ_FIRST(&run->entity->holders); ahead != run;
@@ -308,8 +311,9 @@ static void rows_put_dirty(struct ac_partition *partition)
 
 /* ---- the checkpoint ---- */
 
-/* Returns true if the run has blocked the checkpoint for so long that it should be stored, which
- * lets the checkpoint pass it. */
+/* Returns true if the unfinished run has held back the process manager's checkpoint for so long
+ * that the run should be written to the log. The checkpoint can then advance past the run's
+ * event. */
 static bool rows_is_slow(const struct ac_run *run)
 {
 	const struct ac_run_entity *entity = run->entity;
@@ -389,8 +393,8 @@ static void rows_put_checkpoint(struct ac_partition *partition)
 	partition->is_changed = partition->is_placed = false;
 }
 
-/* Removes the runs that the checkpoint has passed from partition->window. Their rows may then move
- * to the queue of waiting, queued or ended runs. */
+/* Removes the runs at or before the checkpoint from partition->window. Their stored rows may then
+ * move from the queue of open runs to that of waiting, queued or ended runs (run_rows.h). */
 static void rows_pass(struct ac_partition *partition)
 {
 	struct ac_run *run;
@@ -409,8 +413,8 @@ static void rows_pass(struct ac_partition *partition)
 	}
 }
 
-/* Marks as dirty the unfinished runs that the checkpoint will pass and that are not stored yet.
- * Returns an upper bound for the bytes that the flush writes. */
+/* Marks as dirty the unfinished runs at or before the new checkpoint that are not stored yet, so
+ * that they are saved with it. Returns an upper bound for the bytes that the flush writes. */
 static size_t rows_prepare(struct ac_partition *partition, uint64_t checkpoint)
 {
 	size_t bytes = ROW_BYTES;

@@ -174,8 +174,8 @@ void ac_run_detach(struct ac_run *run)
 	struct ac_run_session *session = run->session;
 	for (uint32_t i = 0; session->is_relayed && i < run->op_count; i++) {
 		if (run->ops[i]->row.holder != 0) {
-			/* An older worker (relay.h) cannot resume a step's attempt in a later
-			 * execution. */
+			/* A worker with an older SDK (relay.h) cannot resume a step's attempt when
+			 * the run's function is executed again, so give up the attempt. */
 			run->ops[i]->row.holder = 0;
 			ac_permit_return(run->ops[i], false);
 			ac_op_changed(run->ops[i], false);
@@ -441,7 +441,8 @@ static void run_find_worker(struct ac_run *run)
 
 struct pending {
 	uint32_t commands, steps, waits; /* sleeps count as waits */
-	uint32_t working;                /* commands that are expected to end soon */
+	/* pending commands that have failed under 3 times, so should end soon */
+	uint32_t working;
 	bool has_attempt, has_permit_waiter, has_unwatched, has_unclaimed_step;
 	uint64_t due_ms; /* the earliest deadline or retry */
 };
@@ -497,9 +498,10 @@ static bool run_should_leave_worker(const struct ac_run *run, const struct pendi
 	if (pending->has_attempt || pending->has_unclaimed_step) {
 		return false;
 	}
-	/* Move the run away from a worker that is shutting down. But unless the worker says that
-	 * the function waits only for stored operations (`is_strict`), the function may be in the
-	 * middle of other work, which the next worker would repeat. */
+	/* Move the run away from a worker that is shutting down. If only commands are pending, do
+	 * so only if the worker guarantees that the function waits for nothing else (`is_strict`).
+	 * Otherwise the function may be in the middle of unrecorded work, which the next worker
+	 * would repeat. */
 	if (session->is_leaving && session->manager->owner_count > 0) {
 		return run->is_strict || pending->steps + pending->waits > 0;
 	}
@@ -554,10 +556,10 @@ enum ac_run_queue ac_run_queue_of(const struct ac_run *run, uint64_t *out_due_ms
 		return is_kept ? AC_RUN_QUEUE_ENDED : AC_RUN_QUEUE_NONE;
 	}
 	if (!run->is_in_window && run->head.state == AC_STATE(QUEUED)) {
-		/* A new leader runs an event again if its run ended without being stored. A later
-		 * run of the entity may have begun already, and the repeated run then sorts before
-		 * it. Keep the repeated run in memory, because queued runs on disk are not reloaded
-		 * while another run blocks the entity. */
+		/* A new leader repeats a run that ended without being stored. A run for a later
+		 * event of the same entity may have begun already, so the repeated run is queued
+		 * although it is earlier in the log. Keep it in memory, because queued runs on disk
+		 * are not reloaded while another run blocks the entity. */
 		if (ac_run_place(run) < run->entity->begun && run->stored != AC_RUN_QUEUE_QUEUED) {
 			return AC_RUN_QUEUE_OPEN;
 		}
@@ -645,9 +647,9 @@ static void run_go_on(struct ac_run *run)
 	}
 }
 
-/* Schedules a write if the run's row is in the wrong queue (run_rows.h), and otherwise lets an
- * inactive run leave memory. A run that wakes up needs no write, because a new leader would find it
- * due in its old queue. */
+/* Schedules a write if the run's stored row is in another queue (run_rows.h) than the run's state
+ * calls for. Otherwise lets an inactive run leave memory. A run that becomes active needs no write,
+ * because a new leader would find its row in the old queue, and see that it is due. */
 static void run_check_row(struct ac_run *run)
 {
 	uint64_t due_ms;

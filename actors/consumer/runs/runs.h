@@ -51,7 +51,8 @@ void ac_runs_leave(struct ac_runs *runs, struct ac_shard *shard);
 void ac_runs_record(
 	struct ac_runs *runs, uint32_t shard, uint64_t offset, const struct ps_record *record);
 void ac_runs_committed(struct ac_runs *runs, uint32_t shard);
-/* Flushes pending rows, leaves all shards, and ends all calls. Later calls get UNAVAILABLE. */
+/* Writes the runs' unsaved state, stops driving runs in all shards, and ends all calls. Later calls
+ * get UNAVAILABLE. */
 void ac_runs_stop(struct ac_runs *runs);
 
 /* Appends the status of each module's process manager, as items of a JSON array. `first` says that

@@ -75,7 +75,8 @@ bool ac_run_session_is_newer(const struct ac_run_session *a, const struct ac_run
 /* Returns the worker that gets the shard's new runs, or NULL. */
 struct ac_run_session *ac_manager_owner(
 	const struct ac_manager *manager, const struct ac_run_shard *shard);
-/* Returns a worker of an older release to retry a run after `failures` halts, or NULL. */
+/* Returns a worker of an older release on which to retry a run that has halted (stopped with an
+ * error) `failures` times. Returns NULL if there is no such worker. */
 struct ac_run_session *ac_manager_older(const struct ac_manager *manager, uint32_t failures);
 struct ac_run_session *ac_manager_session(const struct ac_manager *manager, uint64_t worker);
 bool ac_run_selection_has(const struct ac_run_selection *selection, const struct ps_record *record);
@@ -115,20 +116,23 @@ void ac_partition_free(struct ac_partition *partition);
 void ac_partition_run(struct ac_partition *partition);
 void ac_partition_record(
 	struct ac_partition *partition, uint64_t offset, const struct ps_record *record);
-/* Skips ahead to the position stored in process/NAME, if that is past the checkpoint. */
+/* Skips ahead to the position that the entity process/NAME stores, if that is past this partition's
+ * own checkpoint. */
 void ac_partition_follow_progress(struct ac_partition *partition);
 /* Returns the next run in memory at this offset after `after`, which may be NULL. */
 struct ac_run *ac_partition_find(
 	const struct ac_partition *partition, uint64_t offset, const struct ac_run *after);
 struct ac_run *ac_partition_find_at(
 	const struct ac_partition *partition, uint64_t offset, uint32_t index);
-/* Returns the run for these loaded rows, and adds it to the partition if it is not in memory. */
+/* Returns the run that these loaded rows describe. If it is not in memory, adds it to the
+ * partition, the state of one process manager in one shard. */
 struct ac_run *ac_partition_take(struct ac_partition *partition, const struct ac_found *found);
 /* Lets the entity's later runs start. */
 void ac_partition_release(struct ac_run *run);
 void ac_run_entity_changed(struct ac_run_entity *entity);
 void ac_run_entity_tidy(struct ac_run_entity *entity);
-/* Frees the runs in memory that have nothing to do and whose rows are up to date. */
+/* Frees those runs of the partition (one process manager's runs in one shard) that have nothing to
+ * do and no unsaved changes. */
 void ac_partition_retire(struct ac_partition *partition);
 /* Returns true if the partition is about to read the events up to this offset. */
 bool ac_partition_is_reading(const struct ac_partition *partition, uint64_t offset);
@@ -182,7 +186,8 @@ void ac_op_set_content(struct ac_op *op, const Troupe__Rows__Op *row);
 /* Releases what a finished operation has left elsewhere, once its outcome is committed: a step's
  * attempt in its worker, or a wait's watch in the shard of the awaited entity. */
 void ac_op_clean_up(struct ac_op *op);
-/* Appends the operation to the run's operations in memory. */
+/* Marks the operation as needing to be written. If `gates` is true, it is written at once, and the
+ * operation makes no progress until that write is committed. */
 void ac_op_append(struct ac_run *run, struct ac_op *op);
 /* Marks the operation as needing to be written. With `gates`, it is written at once, and does not
  * go on until that write is committed. */
@@ -245,17 +250,19 @@ void ac_step_take_options(struct ac_op *op, struct ac_op *now);
 /* Tells the worker that ran the step's last attempt to abort and forget that attempt. */
 void ac_step_forget(struct ac_op *op);
 void ac_wait_run(struct ac_op *op);
-/* Asks the entity's shard to remove the watch. If the request is lost, the watch expires. */
+/* Asks the shard of the awaited entity to remove this wait's watch. If the request is lost, the
+ * watch expires. */
 void ac_wait_unwatch(struct ac_op *op);
 bool ac_wait_wake(struct ac_ask *ask);
 /* Returns true if `name` is in `names`, a wait's comma-separated list of event names. */
 bool ac_wait_names_have(const char *names, struct rt_bytes name);
 
 /* ---- permits.c, lenders.c ---- */
-/* Returns true if the step may start an attempt. Otherwise its run is woken when it may. */
+/* Returns true if the step's concurrency limit allows it to start an attempt. Otherwise the step's
+ * run is woken when the limit allows that. */
 bool ac_permit_take(struct ac_op *op);
-/* Counts a permit of the step's concurrency limit as held, without asking for it, because an
- * earlier leader has already started the attempt. */
+/* Makes the step hold one permit of its concurrency limit without requesting it, because the step's
+ * attempt was already started under an earlier leader. */
 void ac_permit_assume(struct ac_op *op);
 /* Gives back the step's permit, or withdraws its request for one. With `lingers`, which means that
  * the attempt may still be running, the permit counts as held for AC_PERMIT_LEASE_MS more. */
@@ -287,13 +294,14 @@ void ac_run_changed(struct ac_run *run, bool is_urgent);
 void ac_partition_flush_in(struct ac_partition *partition, uint64_t after_ms);
 /* Notes that the partition's next record depends on the record at `offset` in `shard`. */
 void ac_partition_add_cause(struct ac_partition *partition, uint32_t shard, uint64_t offset);
-/* Writes the changed runs, and moves the checkpoint. Returns false if it cannot write now. */
+/* Writes the changed runs of a partition (one process manager in one shard), and advances its
+ * checkpoint. Returns false if it cannot write now. */
 bool ac_partition_flush(struct ac_partition *partition);
 /* Like ac_partition_flush, but skips runs whose functions are about to change them again. */
 void ac_partition_flush_due(struct ac_partition *partition);
-/* Returns true if a flush is needed now, because the checkpoint can advance past the first run
- * after it. Only a run that is queued behind another overrides a flush that is already
- * scheduled. */
+/* Returns true if the partition should be flushed now, because its checkpoint could then advance
+ * past the oldest run that holds it back. If a flush is already scheduled, returns true only if
+ * that run is queued behind another run. */
 bool ac_partition_must_pass(const struct ac_partition *partition);
 /* Notes that the record being built depends on the record at `offset` in the shard `other`. */
 void ac_run_rows_add_cause(struct ac_run_shard *shard, uint32_t other, uint64_t offset);
@@ -338,16 +346,19 @@ void ac_modules_run(struct ac_runs *runs);
 /* Returns a registration for the module, like a worker's in the registry. The caller frees it. */
 Troupe__Consumer__Registration *ac_module_registration(
 	const struct ac_module *module, const Troupe__Consumer__Table *registry);
-/* Runs the module's functions for the messages of its session. */
+/* Handles the messages that the engine has queued for a C module's session, by calling the
+ * functions of the module's process manager. */
 void ac_module_serve(struct ac_run_session *session);
 bool ac_module_is_full(const struct ac_module *module);
 void ac_module_drop_job(struct ac_run *run);
 
 /* ---- module_wait.c ---- */
-/* Call this repeatedly while the module waits for the feature `runs`. It stores the start of the
- * wait in the consumers' registry, unless a start is stored already. */
+/* Call this repeatedly while a C module's process manager waits for the cluster to enable the
+ * feature `runs`. Stores the time at which the wait began in the registry of consumers, unless such
+ * a time is stored already. */
 void ac_module_wait_note(struct ac_module *module);
-/* Returns the Unix time since which the module has waited, or 0 if it never has. */
+/* Returns the Unix time at which the module began to wait for the feature `runs`, or 0 if it has
+ * never waited. */
 uint64_t ac_module_wait_since_ms(
 	const struct ac_module *module, const Troupe__Consumer__Table *registry);
 
@@ -356,31 +367,37 @@ uint64_t ac_module_wait_since_ms(
  * this shard's events with the same code hash (`likeness`), or to "". Runs on a reader thread. */
 rt_err ac_renames_find(struct ac_run_load *load, const struct ac_registry *registry,
 	uint64_t likeness, char out[AC_PROCESS_NAME_MAX + 1]);
-/* Stores the module's current code hash in its checkpoint, by which a later rename is detected.
- * Call it when the process manager's state in a shard has been loaded. */
+/* Stores the C module's current code hash in the process manager's checkpoint. A rename is later
+ * detected as a new name with the same hash. Call it when the process manager's state in a shard
+ * has been loaded. */
 void ac_renames_check(struct ac_partition *partition);
-/* Writes a message that says why a renamed module gets no events, and what to do. */
+/* Writes a message that says why a module's process manager gets no events if it appears to have
+ * been renamed, and what the operator should do. */
 void ac_renames_explain(const struct ac_partition *partition, char *out, size_t size);
 bool ac_ask_start(struct ac_ask *ask);
 
 /* ---- adoption.c ---- */
-/* Returns false while the run's earlier operations are being read from "$journal". */
+/* Returns false while the commands and steps that an older node or worker began for the run's event
+ * are still being read from the built-in entity type "$journal" (process/journal.h). */
 bool ac_adoption_is_done(struct ac_run *run);
-/* Returns the earliest time at which an older node or worker may have sent commands for the run's
- * event. Returns 0 if none can have, or if an operator has accepted the risk with Continue. */
+/* Returns the earliest time at which a node or worker of an older Troupe version may have sent
+ * commands for the run's event. Returns 0 if none can have, or if an operator has accepted the risk
+ * with the command Continue (runs.proto). */
 uint64_t ac_adoption_doubt_ms(const struct ac_run *run);
 void ac_adoption_drop(struct ac_run *run);
-/* Takes from `table` the events after the checkpoint that a node from before the feature `runs` had
- * already finished. ac_adoption_has_finished looks an event up among them. */
+/* Reads from `table` which events beyond the process manager's checkpoint are already finished.
+ * Nodes recorded these before the feature `runs` was enabled. ac_adoption_has_finished tests
+ * whether an event is among them. */
 void ac_adoption_take_finished(struct ac_manager *manager, const Troupe__Consumer__Table *table);
 bool ac_adoption_has_finished(const struct ac_manager *manager, uint32_t shard, uint64_t offset);
 
 /* ---- redo.c ---- */
-/* Resends the commands that a recovery has lost, if any. Returns true if the run may go on. */
+/* Resends the run's commands that were lost in a `troupe cluster recover`, if any. Returns true if
+ * the run may go on. */
 bool ac_redo_is_done(struct ac_run *run);
-/* A recovery may keep a command's effect but lose its stored operation (Head.unjournaled). These
- * halt the run and return false if its function now sends that command number to another entity, or
- * ends without sending it. */
+/* After a recovery, a command may have taken effect although the run's stored operation for it is
+ * lost (Head.unjournaled). These two halt the run and return false if its function now sends the
+ * command with that number to another entity, or ends without sending it. */
 bool ac_redo_admits(struct ac_run *run, struct ac_op *op);
 bool ac_redo_may_end(struct ac_run *run);
 
@@ -394,9 +411,10 @@ void ac_asks_leave(struct ac_run_shard *shard);
 /* Wakes the calls that wait for this run. Returns true if there are any. */
 bool ac_asks_notify(const struct ac_run *run);
 void ac_ask_wake(struct ac_ask *ask);
-/* Returns true once the call's disk read is done, and otherwise requests the read. The functions of
- * `kind` find the call in load->ask. If the call ends first, `finish` does not run. After
- * `finish`, loads.c calls ac_ask_loaded, which marks the read as done and wakes the call. */
+/* Returns true once the disk read that the call `ask` needs is done, and otherwise requests that
+ * read. `kind` has the callbacks that carry it out, which get the call as load->ask. If the call
+ * ends before the read does, kind->finish does not run. After kind->finish, loads.c calls
+ * ac_ask_loaded, which marks the read as done and wakes the call. */
 bool ac_ask_is_loaded(struct ac_ask *ask, const struct ac_load_kind *kind);
 void ac_ask_loaded(struct ac_ask *ask);
 /* Delays the call's response until everything that the shard has written is committed. */
@@ -413,7 +431,8 @@ bool ac_ask_list(struct ac_ask *ask);
 bool ac_ask_list_at(struct ac_ask *ask); /* handles the call Runs with an offset */
 bool ac_ask_status(struct ac_ask *ask);
 extern const struct ac_load_kind ac_load_asks;
-/* Sets the call's response to the runs at the Ask's offset. */
+/* Responds to the call with the runs that handle the events at the log offset that its request (the
+ * Ask message) names. */
 void ac_lists_reply_at(struct ac_ask *ask, struct ac_partition *partition, bool with_results);
 
 /* ---- describe.c ---- */

@@ -22,18 +22,21 @@
 
 #define AC_RUN_STALL_MS    5000u  /* an operation that keeps failing this long is reported */
 #define AC_RUN_EVICT_MS    10000u /* a run that must wait longer is evicted from its worker */
-#define AC_RUN_HOLDER_MS   10000u /* least time before a silent worker's steps are retried */
+/* least time before the steps that an unresponsive worker was running are started again */
+#define AC_RUN_HOLDER_MS   10000u
 #define AC_RUN_KEEP_MS     (UINT64_C(24) * 60 * 60 * 1000)
 #define AC_SESSION_RUNS    2048u
 #define AC_SESSIONS_MAX    128u /* for each process manager */
 #define AC_PERMIT_LEASE_MS 5000u
-#define AC_WINDOW_RUNS     1024u          /* most runs after one shard's checkpoint */
+/* most runs of a process manager for events past its checkpoint in one shard */
+#define AC_WINDOW_RUNS     1024u
 #define AC_PAGE_RUNS       256u           /* most runs that one load reads */
 #define AC_OUTCOME_MAX     (512u * 1024u) /* so that an operation's row fits into a record */
 #define AC_RUN_TEXT        1000u
-#define AC_RUN_PASSED_MAX  10000u /* write a checkpoint after this many records without runs */
-#define AC_RUN_LOSSES_MAX  3u     /* a run halts after this many worker deaths in a row */
-#define AC_WATCH_FILTER    64u    /* size in bytes */
+/* the checkpoint is saved after this many records, even if they started no run */
+#define AC_RUN_PASSED_MAX  10000u
+#define AC_RUN_LOSSES_MAX  3u  /* a run halts after this many worker deaths in a row */
+#define AC_WATCH_FILTER    64u /* size in bytes */
 
 #define AC_OP(name)      TROUPE__RUNS__TO_NODE_KIND__TO_NODE_##name
 #define AC_TELL(name)    TROUPE__RUNS__TO_WORKER_KIND__TO_WORKER_##name
@@ -85,7 +88,9 @@ struct ac_op {
 	 * response, or 0. A repeat is safe only while the target's deduplication window reaches
 	 * back that far. */
 	uint64_t doubt_ms;
-	bool is_remembered; /* the target has just confirmed that it would deduplicate a repeat */
+	/* True if the command's target entity has just confirmed that it would recognize a retry by
+	 * its command id. */
+	bool is_remembered;
 
 	/* These describe the current execution of the run's function. claimed: the function has
 	 * requested this operation. delivered: the worker has been sent its outcome. attempted: the
@@ -93,12 +98,14 @@ struct ac_op {
 	bool claimed, delivered, attempted;
 	bool overdue; /* the replay has stopped waiting for the function to repeat this operation */
 	uint32_t number;
-	Troupe__Journal__Entry *entry; /* a command's hashed values; computed on first use */
+	/* Hashes of the values in a command's payload, for comparing commands; computed on first
+	 * use. */
+	Troupe__Journal__Entry *entry;
 	/* The requested command that a replay matched to this one, if their payloads differ. */
 	Troupe__Journal__Entry *similar;
 	char *note; /* what the operation waits for, or its request's error; not stored */
 
-	/* Fields for a step. */
+	/* The following fields are for an operation that is a recorded step. */
 	Troupe__Runs__StepOptions *options; /* NULL if the step has none */
 	/* the worker that must still be told to forget the step's attempt, or 0 */
 	uint64_t forgets;
@@ -106,11 +113,14 @@ struct ac_op {
 	TAILQ_ENTRY(ac_op) in_permits;
 	bool has_permit;
 
-	/* Fields for a wait. */
+	/* Fields for an operation that waits for an event. */
 	bool wants_watch; /* the history lacks the event, so a watch must be stored */
-	bool has_watch;   /* the entity's shard has stored the wait's latest watch (row.round) */
-	bool reread;      /* the entity has changed during the read in flight */
-	bool is_last;     /* the read in flight began after the deadline */
+	/* the awaited entity's shard has stored this wait's latest watch, numbered row.round */
+	bool has_watch;
+	/* the awaited entity has changed while its events were being read, so read them again */
+	bool reread;
+	/* the read in flight of the entity's history began after the wait's deadline */
+	bool is_last;
 	uint8_t bytes[];
 };
 
@@ -122,24 +132,30 @@ struct ac_run_entity {
 	TAILQ_ENTRY(ac_run_entity) in_partition, in_changed, in_hungry;
 	struct ac_run_list holders; /* runs that block later runs, in log order */
 	uint32_t runs;              /* number of the entity's runs in memory */
-	uint32_t queued_rows;       /* how many of these have a row in AC_RUN_QUEUE_QUEUED */
+	/* how many of the runs in memory are also stored in AC_RUN_QUEUE_QUEUED */
+	uint32_t queued_rows;
 	/* If `backlog` is set, some of the entity's queued runs may be only on disk. Those up to
 	 * the log position `loaded` (see ac_run_place) are all in memory. */
 	bool backlog;
 	uint64_t loaded;
-	/* The highest log position (ac_run_place) of a run that blocked the entity, and had already
-	 * started when it was loaded from its row. */
+	/* Among the runs that block this entity's later runs, and that had already started when
+	 * they were loaded from disk: the highest log position (ac_run_place). */
 	uint64_t begun;
 	bool has_row, is_changed, is_hungry;
-	bool has_redo; /* a recovery has lost commands of one of its runs (Head.redo) */
+	/* One of the entity's runs must resend commands that were lost in a cluster recovery
+	 * (Head.redo). */
+	bool has_redo;
 	struct rt_bytes pid;
 	uint8_t bytes[];
 };
 
-/* An operation that the current execution has requested. run->claims is indexed by its number. */
+/* An operation that the run's function has requested in its current execution. run->claims is
+ * indexed by the number of the request. */
 struct ac_claim {
 	struct ac_op *op;
-	bool is_held; /* `op` matched no stored one and is not in run->ops yet; owned here */
+	/* True if `op` matched no stored operation, and is not in run->ops yet. This struct then
+	 * owns it. */
+	bool is_held;
 	bool is_cancelled;
 	uint64_t held_ms; /* since when `op` has conflicted with a stored operation, or 0 */
 };
@@ -150,7 +166,9 @@ struct ac_run {
 	struct ac_run_entity *entity;
 	uint64_t offset;
 	uint32_t index;
-	Troupe__Rows__Head head; /* owns its event, error and result; its `ops` is unused */
+	/* The run's main stored row. It owns its event, error and result; its `ops` is unused, in
+	 * favour of `ops` below. */
+	Troupe__Rows__Head head;
 	struct ac_op **ops;
 	uint32_t op_count, op_cap;
 	uint32_t commands, steps, next_slot;
@@ -174,22 +192,29 @@ struct ac_run {
 	uint64_t written, awaited;
 	uint32_t apart; /* the operations below this index have rows of their own */
 	uint32_t last_order;
-	bool is_spilled; /* its row lists it as queued, so it may leave memory */
+	/* its stored row says that it is queued behind another run, so it may leave memory */
+	bool is_spilled;
 
 	bool needs_function; /* the run cannot go on until a worker executes its function */
 	bool is_finishing;   /* the function has returned, but commands may be pending */
-	bool newest_only;    /* an older release ignored the event, so retry only the newest */
+	/* an older release ignored the event, so retry the run only on a worker of the newest
+	 * release */
+	bool newest_only;
 	bool has_no_handler; /* the run has ended without going to a worker */
 	bool goes_to_owner;  /* the next replay must use the newest release */
 	bool is_unserved;    /* only in listings: the run is due, but has no worker */
-	bool is_adopted;     /* its earlier operations were read from "$journal" (adoption.c) */
+	/* The run's earlier operations were read from the entity type "$journal", where older nodes
+	 * recorded them (adoption.c). */
+	bool is_adopted;
 	uint32_t halts;
-	uint64_t keep_ms;   /* retention time from the worker's END */
-	uint64_t retry_ms;  /* when to retry after a halt */
+	/* How long to keep the run after it has ended, as the worker's END message requests; 0 for
+	 * the default. */
+	uint64_t keep_ms;
+	uint64_t retry_ms;  /* when to retry the run after it was halted */
 	uint64_t holder_ms; /* until when a disconnected worker keeps its attempts, or 0 */
 	struct ac_adoption *adoption;
 
-	/* The execution in a worker. */
+	/* The current execution of the run's function in a worker. */
 	struct ac_run_session *session;
 	uint64_t ticket;
 	struct ac_job *job; /* set once a module's function has sent a command */
@@ -200,8 +225,9 @@ struct ac_run {
 	 * is_strict: the worker guarantees that the function is blocked only on the run's
 	 * operations, and not on its own timers or I/O. */
 	bool is_idle, is_strict;
-	/* Since when the replay has waited for the function to repeat an operation that followed
-	 * something unrecorded, such as a plain timer; or 0. */
+	/* Since when the replay has waited for the function to request a stored operation again; or
+	 * 0. The replay waits if that operation followed something that the run does not record,
+	 * such as a timer of the worker's own. */
 	uint64_t grace_ms;
 	uint64_t moved_ms;    /* when the function last got an outcome, or sent a message */
 	char *retrying;       /* what an older worker (relay.h) says that it retries, or NULL */
@@ -228,13 +254,18 @@ struct ac_partition {
 	enum ac_partition_state state;
 	Troupe__Rows__Checkpoint checkpoint;
 	bool has_checkpoint, is_changed;
-	bool is_placed; /* the checkpoint must be written even if it has not moved */
-	/* For a renamed module: its old name. While this is set, the partition gets no events. */
+	bool is_placed; /* the checkpoint must be written even if its offset has not changed */
+	/* The former name of a C process manager that was renamed. While this is set, it gets no
+	 * events from this shard. */
 	char copy_of[AC_PROCESS_NAME_MAX + 1];
-	uint64_t durable;  /* the last checkpoint that is known to be committed */
-	uint64_t followed; /* the offset in the entity process/NAME that reading skipped ahead to */
-	uint64_t written;  /* offset of the last record that stored its runs or checkpoint */
-	uint64_t settled;  /* offset of the last record that a Status call has flushed */
+	uint64_t durable; /* the last checkpoint that is known to be committed */
+	/* The shard's offset as stored in the entity process/NAME, if that was past the checkpoint
+	 * and reading skipped ahead to it. */
+	uint64_t followed;
+	/* offset of the last record that stored this partition's runs or checkpoint */
+	uint64_t written;
+	/* `written` as of the last flush that a Status call forced; Status waits for its commit */
+	uint64_t settled;
 	uint64_t read;     /* each triggering event up to this offset has a run, or is done */
 	uint64_t flush_ms; /* when to write the dirty runs; UINT64_MAX if there are none */
 	/* For each queue of rows (run_rows.h), the first row that has not been loaded. Earlier rows
@@ -252,7 +283,8 @@ struct ac_partition {
 
 /* Which events a worker follows and may read, and in which encoding. */
 struct ac_run_selection {
-	Troupe__Consumers__Join *join; /* has only types, tag and json; NULL selects nothing */
+	/* a Join in which only the fields types, tag and json are set; NULL selects no events */
+	Troupe__Consumers__Join *join;
 	struct rt_bytes permissions;
 };
 
@@ -260,14 +292,16 @@ struct ac_run_selection {
 struct ac_module {
 	struct ac_jobs jobs;
 	struct ac_manager *manager;   /* NULL until the feature `runs` is on */
-	Troupe__Consumers__Join join; /* points into the module */
+	Troupe__Consumers__Join join; /* borrows its strings from the C module */
 	struct ac_projection_page page;
 	uint64_t refused;
 	uint64_t likeness; /* code hash, from ac_module_likeness */
-	/* While the module waits for the feature `runs` (module_wait.c). */
+	/* The next fields are used while the module waits for the feature `runs`
+	 * (module_wait.c). */
 	struct ac_runs *runs;
 	struct ac_request *request;
-	uint64_t waits_since_ms, retry_ms; /* a Unix time, and a monotonic time */
+	/* since when the module has waited (Unix time), and when to retry (monotonic time) */
+	uint64_t waits_since_ms, retry_ms;
 };
 
 /* One process manager on this thread. */
@@ -276,7 +310,9 @@ struct ac_manager {
 	struct ac_module *module; /* NULL if the process manager runs in workers */
 	TAILQ_ENTRY(ac_manager) in_runs;
 	char name[PR_ID_MAX + 1];
-	struct rt_bytes in_rows; /* `name` or `alias`; see ac_run_process_in_rows */
+	/* the name as stored rows spell it: `name`, or `alias` if `name` is not valid there
+	 * (ac_run_process_in_rows) */
+	struct rt_bytes in_rows;
 	char alias[AC_PROCESS_ALIAS_SIZE];
 	uint32_t key;
 	struct ac_partition **partitions; /* by shard; NULL for shards not led here */
@@ -285,24 +321,26 @@ struct ac_manager {
 	/* The state of the entity process/NAME. It is read last, so it is NULL until the
 	 * registration and `finished` have been read too. */
 	Troupe__Process__Progress *progress;
-	Troupe__Consumer__Finished **finished; /* by shard; NULL until read */
+	/* By shard: the events after the checkpoint that a node from before the feature `runs` had
+	 * already finished. NULL until read. */
+	Troupe__Consumer__Finished **finished;
 	struct ac_request *request;
 	/* A refresh reads the registration, and then the progress. Refreshes are numbered: these
 	 * are the last one that has begun, the last that has finished, and the last that was
 	 * requested. */
 	uint64_t begun, refreshed, wanted;
-	uint64_t registry_ms, progress_ms; /* when to read each again */
+	uint64_t registry_ms, progress_ms; /* when to reread `registration`, and when `progress` */
 	struct ac_run_selection selection;
 
 	TAILQ_HEAD(, ac_run_session) sessions;
 	uint32_t session_count;
 	struct ac_run_session *owners[AC_SESSIONS_MAX]; /* the workers that get new runs */
 	uint32_t owner_count;
-	bool is_stale; /* `owners` must be chosen again */
+	bool is_stale; /* `owners` is out of date, and must be recomputed from the sessions */
 	bool was_read_only;
 
 	uint64_t created_ms, used_ms;
-	uint64_t logged_ms; /* rate-limits log lines about halts */
+	uint64_t logged_ms; /* when a halted run was last logged; rate-limits those log lines */
 	uint32_t run_count, window_count, adoptions;
 	size_t bytes;
 	uint64_t done, commands;
@@ -322,9 +360,11 @@ struct ac_run_session {
 
 	struct ac_run_list runs;
 	uint32_t run_count;
-	uint32_t starts;      /* number of runs that the next Work starts */
+	/* number of runs that the next Work message tells the worker to start */
+	uint32_t starts;
 	struct pr_buffer out; /* messages for the next Work */
-	struct rt_bytes work; /* the last Work, kept until a Poll confirms it */
+	/* the last Work message sent, kept until the worker's next Poll confirms its receipt */
+	struct rt_bytes work;
 	uint64_t number, received;
 	struct ac_call *poll;
 	uint64_t poll_until_ms, heard_ms;
@@ -332,7 +372,8 @@ struct ac_run_session {
 
 /* ---- loads.c ---- */
 
-/* The rows of a run, or a backlog row, that a load has read. */
+/* One result of a disk read: the stored rows of one run, or a backlog row, which only says that an
+ * entity has queued runs on disk. */
 struct ac_found {
 	struct ac_found *next;
 	struct rt_bytes entity;
@@ -349,7 +390,7 @@ struct ac_run_load;
 /* One kind of disk read. `prepare` and `finish` run on the shard's thread. `work` runs on a reader
  * thread, and may use only `load`. */
 struct ac_load_kind {
-	/* Returns false if the shard needs no such read now. */
+	/* Sets up `load`. Returns false if the shard needs no read of this kind at the moment. */
 	bool (*prepare)(struct ac_run_shard *shard, struct ac_run_load *load);
 	rt_err (*work)(struct ac_run_load *load);
 	void (*finish)(struct ac_run_load *load);
@@ -363,7 +404,7 @@ struct ac_run_load {
 	const struct ac_load_kind *kind;
 	struct ac_run_shard *shard;
 	uint32_t index, epoch;
-	uint64_t indexed; /* the load waits until the index has this offset */
+	uint64_t indexed; /* the load waits until the shard is indexed up to this offset */
 	bool is_running;
 	bool is_abandoned; /* the call that the load was for has ended, so `finish` does not run */
 	struct ps_store *store;
@@ -390,11 +431,14 @@ struct ac_run_load {
 
 /* ---- watches.c ---- */
 struct ac_watches {
-	bool is_loaded, is_used; /* `is_used`: there may be watches */
-	bool has_new;            /* a Watch call waits to be written */
+	/* `is_used` is false only if the shard is known to have no watches */
+	bool is_loaded, is_used;
+	/* a Watch call has arrived whose watch is not written to the log yet */
+	bool has_new;
 	uint8_t filter[AC_WATCH_FILTER];
-	/* matched: the runs that wait for events up to this offset have been woken. saved: the
-	 * value of `matched` that was last written to the log. */
+	/* `matched` is an offset in this shard's log: all runs that wait for an event up to that
+	 * offset have been woken. `saved` is the value of `matched` that was last written to the
+	 * log. */
 	uint64_t matched, saved;
 	uint64_t hit; /* offset of the last committed record that some watch may match */
 	uint64_t written;
@@ -411,7 +455,9 @@ struct ac_run_shard {
 	struct ac_runs *runs;
 	struct ac_shard *shard;
 	uint32_t index;
-	uint32_t rank; /* position among the shards that the thread leads */
+	/* index among the shards that the thread leads; used to spread the shards over the
+	 * workers */
+	uint32_t rank;
 	bool is_led, is_awake;
 	TAILQ_ENTRY(ac_run_shard) in_led, in_awake;
 	uint32_t epoch; /* changes when runs are dropped, which invalidates a disk read in flight */
@@ -419,11 +465,11 @@ struct ac_run_shard {
 	TAILQ_HEAD(, ac_partition) partitions;
 	TAILQ_HEAD(ac_ask_list, ac_ask) asks, loading_asks, due_asks;
 
-	/* Highest offset written by a run that has left memory. Disk reads wait until it is
-	 * indexed. */
+	/* The highest offset of a record written for a run that has since left memory. Reads of
+	 * runs from disk wait until this offset is indexed. */
 	uint64_t freed;
 	struct ac_run_load *load;
-	uint32_t turn; /* the kind of load that is tried first */
+	uint32_t turn; /* index of the kind of disk read to try first; the kinds take turns */
 	uint64_t load_retry_ms;
 	char *problem; /* why the last load failed, or NULL */
 	struct ps_barrier barrier;
@@ -479,11 +525,12 @@ struct ac_ask {
 	bool (*handle)(struct ac_ask *ask);
 	void *message;
 	struct ac_manager *manager; /* NULL if the call names none */
-	uint64_t offset;            /* the runs at this offset are pinned in memory; 0 if none */
+	/* the runs triggered at this offset stay in memory during the call; 0 if none */
+	uint64_t offset;
 	uint64_t until_ms, refresh;
 	const struct ac_load_kind *load; /* the read that the call waits for, or NULL */
-	/* 0 until the call's disk read has finished, and then shard->epoch + 1. A new epoch thus
-	 * makes the call read again. */
+	/* 0 until the call's disk read has finished, and then shard->epoch + 1. The epoch changes
+	 * when runs are dropped from memory, which makes the call repeat its read. */
 	uint32_t loaded;
 	uint32_t stage;
 	bool is_due, is_done, waits_for_commit;

@@ -236,8 +236,9 @@ bool ac_run_session_open(struct ac_ask *ask)
 		return true;
 	}
 	struct ac_run_session *session = ac_manager_session(manager, open->worker);
-	/* A new worker has just registered, so reread the registration. A worker that already has a
-	 * session skips this, and so can reconnect while the meta group has no leader. */
+	/* A worker without a session has just registered its release, so reread the process
+	 * manager's registration from the meta group. A worker that has a session skips this, and
+	 * so can reconnect while the meta group has no leader. */
 	if (session == NULL && ask->refresh == 0) {
 		ask->refresh = ac_manager_refresh(manager);
 	}

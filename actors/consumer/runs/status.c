@@ -173,8 +173,9 @@ static void status_reply(const struct ac_manager *manager, struct ac_call *call)
 	ac_reply_message(call, &status->base);
 }
 
-/* Returns true if the partition is loaded and its flush is committed. With `flushes`, first writes
- * the pending rows, so that the checkpoint covers all runs that have ended. */
+/* Returns true if the process manager's state in this shard (the partition) is loaded, and the rows
+ * that were flushed for the status are committed. With `flushes`, first writes the pending rows, so
+ * that the checkpoint covers all runs that have ended. */
 static bool status_is_settled(struct ac_partition *partition, bool flushes)
 {
 	if (flushes && partition->flush_ms != UINT64_MAX) {

@@ -4,9 +4,9 @@
 #include "actors/consumer/runs/runs_core.h"
 
 #define BACKLOG_RUNS    32u
-/* If a worker that reads the feed itself is still saving positions, it may also begin future
- * events. Events up to this many offsets ahead are therefore checked against "$journal"
- * (adoption.c). */
+/* An older worker that reads the feed itself, and is still saving its position, may also begin to
+ * handle future events. So for events up to this many offsets beyond the committed one, a run first
+ * looks up in "$journal" what that worker has sent (adoption.c). */
 #define FOREIGN_OFFSETS 65536u
 
 /* ---- loading a partition ---- */
@@ -43,7 +43,8 @@ void ac_partition_follow_progress(struct ac_partition *partition)
 struct start_read {
 	bool is_first;
 	const struct ac_registry *registry;
-	uint64_t likeness; /* a module's code hash, or 0 */
+	/* hash of the C module's code, by which a renamed process manager is detected; or 0 */
+	uint64_t likeness;
 	char copy_of[AC_PROCESS_NAME_MAX + 1];
 	Troupe__Rows__Checkpoint *checkpoint;
 	struct ps_due from, fronts[AC_RUN_QUEUE_ENDED + 1];
@@ -105,7 +106,8 @@ static void start_finish(struct ac_run_load *load)
 	if (read->checkpoint != NULL) {
 		partition->checkpoint = *read->checkpoint;
 		partition->checkpoint.base.n_unknown_fields = 0;
-		partition->checkpoint.name = NULL; /* It points into the load. */
+		/* The name points into memory that `read` owns. */
+		partition->checkpoint.name = NULL;
 		partition->has_checkpoint = true;
 		partition->durable = partition->read = partition->checkpoint.offset;
 	}

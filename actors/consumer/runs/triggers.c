@@ -6,15 +6,16 @@
 #include "actors/entity/page.h"
 #include "proto/field.h"
 
-/* Most runs of a process manager that are ahead of their shards' checkpoints, on one thread. A
- * shard without such runs is exempt. */
+/* The most runs that one process manager may have on one thread for events after their shards'
+ * checkpoints. A shard that has no such run may start one regardless. */
 #define ALL_WINDOW_RUNS 8192u
 #define READ_RECORDS    20000u
 #define READ_BYTES      (256u * 1024u)
 
-/* Returns true if `runs` more runs fit into the limits on runs after the checkpoint. The limits do
- * not apply while all such runs were loaded from rows and lie beyond the read position: the
- * checkpoint cannot pass them until the log is read up to them, so reading must go on. */
+/* Returns true if `runs` more runs fit into the window, the limited list of runs for events after
+ * the checkpoint. The limits do not apply while all runs in the window were loaded from disk, and
+ * are for events that the log reader has not reached. The checkpoint cannot pass those runs until
+ * the reader does, so reading must go on. */
 static bool partition_has_room(const struct ac_partition *partition, uint32_t runs)
 {
 	return partition->window_count == 0 ||

@@ -30,10 +30,13 @@ struct wake {
 	Troupe__Runs__Wake message;
 	struct ac_request *request;
 	uint64_t retry_ms;
-	uint64_t confirmed; /* offset at which the runs' shard recorded the Wake; 0 until then */
+	/* The offset at which the shard of the waiting runs has logged this Wake call; 0 until it
+	 * has. */
+	uint64_t confirmed;
 };
 
-/* The Wake calls of one round. The calls are allocated in `arena`. */
+/* One batch of Wake calls, which tell the waiting runs' shards of fired watches: one call for each
+ * shard. The calls are allocated in `arena`. */
 struct ac_wakes {
 	struct ac_run_shard *shard;
 	struct rt_arena arena;
@@ -435,7 +438,7 @@ static void watches_finish(struct ac_run_load *load)
 		watches->front = read->front;
 		watches_lower_front(watches);
 	}
-	/* Records that fail the filter may have advanced `matched` during the read. */
+	/* During the read, records that no watch can match may have advanced watches->matched. */
 	const uint64_t matched =
 		read->matched > watches->matched ? read->matched : watches->matched;
 	if (read->count == 0) {

@@ -47,8 +47,9 @@ static bool outlet_is_position(const struct ac_consumers *host, const char *text
 	return valid;
 }
 
-/* Validates the fields that ac_consumer_check_join does not, and puts the outlet's start into the
- * Join. Returns false, with the call failed, if a field is invalid. */
+/* Validates the outlet's fields that ac_consumer_check_join does not validate, and copies the
+ * outlet's start position into `join`, the request that registers it as a consumer. Returns false,
+ * with the call failed, if a field is invalid. */
 static bool outlet_check(const struct ac_consumer_waiter *waiter,
 	const Troupe__Consumers__Outlet *outlet, Troupe__Consumers__Join *join)
 {

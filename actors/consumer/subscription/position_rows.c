@@ -16,7 +16,9 @@
 #include "runtime/base/log.h"
 
 #define QUEUE    "$positions"
-#define DUE_MS   1u /* any time but 0, which clears a row */
+/* Positions are stored as timer rows, which need a due time. Any value will do but 0, which deletes
+ * the row. */
+#define DUE_MS   1u
 #define RETRY_MS 200u
 
 struct position_key {

@@ -1,10 +1,11 @@
 /*
- * subscription.c - keeps the position of a projection that has no database: a subscription in
- * workers, or an outlet.
+ * subscription.c - keeps the position of a consumer that has no database to store it in: a
+ * subscription in workers, or an outlet.
  *
- * The consumer's registry entry in memory has the current position. A home shard saves it as a row
- * (position_rows.c), while the meta group saves the whole entry. Each save writes a record, so
- * saves are spaced out, and a new leader repeats the deliveries since the last save.
+ * The consumer's registry entry in memory has the current position. If an ordinary shard serves the
+ * consumer (its "home shard"), it saves the position as a row (position_rows.c). If the meta group
+ * serves it, the whole entry is saved. Each save writes a record, so saves are spaced out, and a
+ * new leader repeats the deliveries since the last save.
  */
 #include "actors/catalog/features.h"
 #include "actors/consumer/consumers_core.h"
@@ -12,12 +13,14 @@
 #include "runtime/base/clock_skip.h"
 #include "runtime/base/text.h"
 
-#define COPIED      "copy" /* replaces the cluster id after a start from copied data */
+/* Stored as a subscription's cluster id if the node has started from a copy of its data directory,
+ * so that the subscription does not resume. */
+#define COPIED      "copy"
 #define SAVE_MS     5000u  /* interval between saves while events are delivered */
 #define PASSED_MS   60000u /* interval between saves while all events are filtered out */
-/* A save is itself a record, which advances all positions. To keep an idle cluster's logs from
- * growing, a position in a home shard (the shard that serves the consumer) is rarely saved if it
- * has advanced by only a few records. */
+/* Saving a position writes a record to the consumer's home shard (the shard that serves it), which
+ * moves the feed's end, and so would cause another save. To keep an idle cluster's logs from
+ * growing, a position that has advanced by only a few records in a home shard is rarely saved. */
 #define FEW_RECORDS 1000u
 #define FEW_MS      3600000u
 
@@ -62,8 +65,9 @@ static const char *subscription_earlier_origin(const struct ac_consumer *consume
 	return "";
 }
 
-/* Returns the time at which this cluster adopts the subscription's position: now, but not before
- * the last start from a copied data directory, or the position would seem to predate that copy. */
+/* Returns the time to record as when this cluster took over the subscription's position. That is
+ * the current time, but not earlier than the last start from a copied data directory (copied_ms).
+ * An earlier time would make the position look as if it came from before the copy. */
 static uint64_t subscription_adoption_ms(const struct ac_consumer *consumer)
 {
 	const uint64_t now_ms = rt_clock_wall_ms(), copied_ms = consumer->host->options.copied_ms;
@@ -181,9 +185,10 @@ static void subscription_note_written(struct ac_consumer *consumer, uint64_t off
 	consumer->subscription.written_offset = offset;
 }
 
-/* Writes the position's row, but only once the consumer's registry entry is durable. A row is valid
- * only for the entry with the same `created_ms`, which a rebuild changes. So a crash during a
- * rebuild could otherwise leave the old entry without a row. */
+/* Stores the subscription's position in its row, but only once the consumer's registry entry is
+ * durable. A row is valid only for the entry with the same `created_ms`, and a rebuild changes that
+ * value. If the new row were written first, a crash could leave the old entry without a valid
+ * row. */
 static bool subscription_write_row(struct ac_consumer *consumer)
 {
 	const uint64_t offset =
