@@ -187,8 +187,9 @@ struct chain {
 	uint32_t head, tail;
 };
 
-/* Extends the search from node `at`. Returns a newly reached node that leads at most `few` groups,
- * or NOWHERE. */
+/* Runs one step of the breadth-first search: queues the nodes to which node `at` could pass the
+ * leadership of a group. Returns the first newly reached node that leads at most `few` groups, or
+ * NOWHERE. */
 static uint32_t allocate_extend(
 	const struct plan *plan, struct chain *chain, uint32_t at, uint32_t few)
 {
@@ -346,8 +347,8 @@ static void keep_others(
 	}
 }
 
-/* Changes the target in *out as little as possible, so that it has plan->wanted usable replicas.
- * Updates plan->load. */
+/* Adds and removes as few nodes as possible in *out, the group's target placement, so that it has
+ * plan->wanted replicas on usable nodes. Updates each node's count of replicas in plan->load. */
 static void allocate_repair(
 	struct plan *plan, const struct sh_alloc_group *group, struct sh_placement *out)
 {
@@ -427,8 +428,9 @@ static void allocate_refine(struct plan *plan)
 	}
 }
 
-/* Plans the replacement of lost replicas for all groups, so that the moves that begin now fit the
- * later moves. Then reverts the moves that exceed the limit on groups moving at once. */
+/* Plans the replacement of lost replicas for all groups together, so that the first moves take the
+ * later ones into account. Only a limited number of groups may move at once, so the moves beyond
+ * that limit are then taken out of the plan. */
 static void repair_all(struct plan *plan)
 {
 	const struct sh_allocation *in = plan->in;

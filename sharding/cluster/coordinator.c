@@ -12,11 +12,14 @@
 #include "sharding/cluster/coordinator_core.h"
 
 #define TICK_MS       200u
-#define PUSH_SOON_MS  10u   /* delay after a leader change, to batch several changes */
-#define PUSH_APART_MS 50u   /* minimum time between such pushes; a failover changes many leaders */
+#define PUSH_SOON_MS  10u /* delay after a leader change, to batch several changes */
+/* minimum time between pushes of the cluster table after leader changes; a failover causes many */
+#define PUSH_APART_MS 50u
 #define ASK_EVER_MS   5000u /* periodic query, in case sh_coordinator_changed was not called */
 #define ASK_LOST_MS   10000u
-#define LOST_MS       10000u /* a group without a leader for so long does not count as moving */
+/* A group that has had no leader for this long does not count against moves_max, the limit on
+ * groups whose replicas move at the same time. */
+#define LOST_MS       10000u
 
 /* ---- life cycle ---- */
 
@@ -44,7 +47,8 @@ static void drop_buffers(struct sh_coordinator *coordinator)
 	sh_reports_done(&coordinator->reports);
 }
 
-/* Discards the in-memory state. The next coordinator rebuilds it from the entity and reports. */
+/* Discards the in-memory state when this node stops being the coordinator. The next coordinator
+ * rebuilds that state from the entity "cluster" and the nodes' reports. */
 void sh_coordinator_follow(struct sh_coordinator *coordinator)
 {
 	troupe__cluster__cluster_state__free_unpacked(coordinator->state, NULL);
@@ -274,7 +278,8 @@ void sh_coordinator_lead(struct sh_coordinator *coordinator, uint64_t now_ms, ui
 	sh_coordinator_follow(coordinator);
 	set_now(coordinator, now_ms);
 	coordinator->awake = true;
-	coordinator->copysets.formed_for = 0; /* the copysets may have changed meanwhile */
+	/* Recompute the copysets: they may have changed while this node was not the coordinator. */
+	coordinator->copysets.formed_for = 0;
 	coordinator->term = term;
 	coordinator->woke = coordinator->tick_at = coordinator->ticked = coordinator->now;
 	coordinator->push_at = UINT64_MAX;

@@ -42,7 +42,7 @@ struct sh_coordinator_options {
 	const char *cluster, *key, *name, *rpc, *peer, *identity;
 	/* Settings of a new cluster; 0 selects the default in cluster.h. */
 	uint32_t shard_count, replication, dead_after_ms, moves_max;
-	bool had_peers; /* an earlier cluster with this data has had several nodes */
+	bool had_peers; /* the data comes from an earlier cluster that had several nodes */
 	/* The build that this node runs, which its reports also carry; borrowed until the
 	 * coordinator is freed. If it is NULL, the node reports no build, and founds a cluster with
 	 * all features off. */

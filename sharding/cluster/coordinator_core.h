@@ -76,8 +76,8 @@ void sh_coordinator_decide(struct sh_coordinator *coordinator);
 /* ---- coordinator_push.c ---- */
 /* Sends the table to every node that has not got it, or is due to get it again. */
 void sh_coordinator_push(struct sh_coordinator *coordinator);
-/* Notes which nodes have left in `newer`, so that they are sent one last table. Call it before
- * `newer` replaces the state. */
+/* Notes which nodes have left the cluster according to `newer`, so that they are sent the cluster
+ * table one last time. Call it before `newer` replaces the state. */
 void sh_coordinator_note_left(
 	struct sh_coordinator *coordinator, const Troupe__Cluster__ClusterState *newer);
 

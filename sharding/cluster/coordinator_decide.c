@@ -84,9 +84,9 @@ static bool decide_build_and_zone(
 	return sh_coordinator_command(coordinator, "Announce", &message.base);
 }
 
-/* Returns true if the node is in no group's members or target. Every group's leader must have
- * reported with the newest table. A leader with an older table may be about to add the node, or to
- * transfer leadership to it. */
+/* Returns true if no Raft group has the node as a member or in its target placement. Returns false
+ * until every group's leader has reported that it has the newest cluster table: a leader with an
+ * older table may be about to add the node, or to transfer leadership to it. */
 static bool decide_is_empty(const struct sh_coordinator *coordinator, uint64_t node)
 {
 	for (uint32_t i = 0; i < coordinator->group_count; i++) {

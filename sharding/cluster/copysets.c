@@ -88,8 +88,9 @@ static bool survey_groups(struct survey *survey)
 	return true;
 }
 
-/* Returns how much the nodes in `set` can take in all, if a node takes at most `each` and a zone at
- * most `most`. */
+/* Sums, over the zones, the number of the zone's nodes in `set` times `each`, capped at `most`.
+ * That is the total capacity of `set` if a node holds at most `each` items and a zone at most
+ * `most`. */
 static uint32_t zone_sum(const struct survey *survey, uint64_t set, uint32_t each, uint32_t most)
 {
 	uint32_t sum = 0;
@@ -110,9 +111,10 @@ static uint32_t shared_with(const struct survey *survey, uint32_t node, uint64_t
 	return sum;
 }
 
-/* Returns true if `set` can grow to a full copyset, and leave unused nodes in enough zones for
- * `later` more copysets. A copyset takes at most one node of a zone, so the later ones need at most
- * `later` nodes of any zone, and the zone's other nodes are spare. */
+/* Returns true if the nodes in `set` can be extended to a full copyset, and the remaining unused
+ * nodes still span enough zones to form `later` more copysets. A copyset takes at most one node
+ * from each zone. So those later copysets can use at most `later` nodes of a zone, and any further
+ * nodes of that zone are spare. */
 static bool form_can_finish(
 	const struct survey *survey, uint64_t set, uint64_t unused, uint32_t later)
 {
@@ -209,8 +211,9 @@ static uint32_t divide_share(const struct survey *survey, uint64_t set)
 }
 
 /* Computes how many groups each copyset gets. Each group in turn goes to the copyset with the
- * lowest load per node. Ties go to a copyset in which no node would end up two groups above that
- * load, and then to one that holds more groups now than it has been given, which saves a move. */
+ * lowest load, in groups per node. On a tie, prefer a copyset in which no node would end up two
+ * groups above that load. Then prefer a copyset that currently holds more groups than its quota so
+ * far, which saves a move. */
 static void divide_quotas(const struct survey *survey, uint32_t count, uint32_t *quota)
 {
 	uint32_t share[SH_CLUSTER_NODES_MAX], holds[SH_CLUSTER_NODES_MAX] = {0};
@@ -233,7 +236,8 @@ static void divide_quotas(const struct survey *survey, uint32_t count, uint32_t 
 	}
 }
 
-/* Returns the copyset that contains the group's leader if an operator has pinned it, or NONE. */
+/* If an operator has pinned the leader of Raft group `g` to a node, returns the copyset that
+ * contains this node. Otherwise returns NONE. */
 static uint8_t divide_pinned(const struct survey *survey, uint32_t g)
 {
 	const struct sh_placement *target = &survey->in->groups[g].target;
@@ -247,8 +251,8 @@ static uint8_t divide_pinned(const struct survey *survey, uint32_t g)
 	return c;
 }
 
-/* Returns a copyset that may take another group and already holds exactly `there` of this group's
- * replicas, or NONE. */
+/* Returns a copyset whose quota allows another Raft group, and which already holds exactly `there`
+ * replicas of the group `g`; or NONE. */
 static uint8_t divide_holder(
 	const struct survey *survey, const uint32_t *quota, uint32_t g, uint32_t there)
 {
@@ -271,8 +275,9 @@ static void divide_groups(const struct survey *survey, uint32_t count, uint8_t *
 			quota[of_group[g]]--;
 		}
 	}
-	/* Groups that already have the most replicas in one copyset get their copyset first. Among
-	 * them the meta group, which has the last index, goes first. */
+	/* Assign copysets to the Raft groups, starting with the groups that already have the most
+	 * replicas within one copyset. In a tie the meta group, which has the last index, goes
+	 * first. */
 	for (uint32_t there = in->replication + 1; there-- > 0;) {
 		for (uint32_t g = in->group_count; g-- > 0;) {
 			const uint8_t c =

@@ -251,8 +251,8 @@ static uint32_t pieces_for(const struct sh_feed_request *request)
 	return most < 2 || records < MANY_RECORDS ? 1 : most < shards ? most : shards;
 }
 
-/* Returns true if the request's next record of every shard is in memory. Such a request does not
- * wait behind requests that read whole logs. */
+/* Returns true if, in every shard with new records, the next record to read is cached in memory.
+ * Such a request gets priority over requests that read whole logs. */
 static bool keeps_up(const struct sh_feed_request *request)
 {
 	struct sh_feed *feed = request->feed;

@@ -70,7 +70,7 @@ struct sh_feed_stats {
 	uint64_t waiting; /* requests that are waiting for events now */
 	uint64_t reads;   /* feed reads received so far */
 	uint64_t spot;    /* pages that the shard thread read directly from memory */
-	uint64_t threads; /* pages that reader threads read */
+	uint64_t threads; /* pages that were read on a reader thread */
 	uint64_t woken;   /* long polls that were woken by a commit */
 };
 /* Any thread may call this function. */

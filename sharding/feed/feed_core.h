@@ -57,11 +57,13 @@ struct sh_feed_request {
 	uint64_t *marked_at;
 	bool marked; /* the response's position is to include history marks (history.h) */
 	bool unsure; /* some shards are not local, so the position is rechecked before each read */
-	bool part;   /* the request comes from another node, and is never passed on */
+	/* the request is another node's read of some shards, and is never forwarded again */
+	bool part;
 	/* State for shards that are not local; NULL if there never were any. */
 	struct sh_feed_remote *remote;
 	struct sh_history_read mark_read;
-	struct ac_page page; /* the response, kept while its marks are read */
+	/* the response, kept while the history marks for its position are read */
+	struct ac_page page;
 	uint32_t limit, max_bytes;
 	bool sized; /* the client specified max_bytes */
 	uint64_t deadline_ms;
@@ -73,8 +75,8 @@ struct sh_feed_request {
 	uint32_t piece_count, pieces_left;
 	_Atomic uint32_t cursor; /* shards handed out so far, from first_shard on */
 	uint32_t first_shard;
-	/* Use reader threads for the next read, since the shard thread has just read for this
-	 * request. */
+	/* The shard thread has just done a read for this request itself, so the next read must go
+	 * to the reader threads. */
 	bool later;
 	size_t slice; /* bytes to read from one shard before moving to the next */
 
@@ -98,7 +100,7 @@ struct sh_feed {
 	uint64_t part_ids, kept_bytes;
 	uint32_t part_count;
 	struct rt_timer tick;
-	/* For each shard, the node that last held it; 0 if unknown. */
+	/* For each shard, the node to read it from, as found by the last lookup; 0 if unknown. */
 	uint64_t routes[SH_SHARDS_MAX];
 	/* For each shard, the node whose last read failed; 0 if none. */
 	uint64_t refused[SH_SHARDS_MAX];
@@ -163,9 +165,11 @@ void sh_feed_read_on(struct sh_feed_request *request);
 void sh_feed_was_read(struct sh_feed_request *request, struct ac_page *page);
 
 /* ---- feed_history.c ---- */
-/* Continues the request if its position is in this store's history, and otherwise fails it. */
+/* Continues the request if its position is valid for this store's logs. Fails the request if the
+ * position comes from another history: another cluster, or events that a restore has discarded. */
 void sh_feed_check(struct sh_feed_request *request);
-/* Sends the page once the marks of its position are known. */
+/* Finds the history marks for the page's position, by which a later read detects a position from
+ * another cluster or from before a restore, and then sends the page. */
 void sh_feed_mark(struct sh_feed_request *request);
 /* Fails the request: its position in this shard is not in this store's history. */
 void sh_feed_fail_gone(struct sh_feed_request *request, uint32_t shard);
@@ -174,9 +178,10 @@ void sh_feed_fail_gone(struct sh_feed_request *request, uint32_t shard);
 /* Records that the request wants a shard that is not on this node, or whose local log ends before
  * the request's position. */
 void sh_feed_note_remote(struct sh_feed_request *request, uint32_t shard);
-/* Reads the shards noted by sh_feed_note_remote at other nodes, then continues the request. */
+/* Continues the request after another node has responded with its share of the page's events. */
 void sh_feed_read_remote(struct sh_feed_request *request);
-/* Continues the request after another node has responded with a part. */
+/* Continues the request after another node has responded to a part: a read of some of the request's
+ * shards at that node. */
 void sh_feed_part_came(struct sh_feed_request *request);
 enum sh_feed_joined {
 	SH_FEED_FULL,  /* the page is ready to be sent */

@@ -108,7 +108,8 @@ void sh_feed_mark(struct sh_feed_request *request)
 			continue;
 		}
 		switch (sh_history_mark(history, i, request->position[i], &mark)) {
-		/* Only another node has this offset, so keep the mark that came from it. */
+		/* This node's log has not reached the offset, so keep the mark from the node that
+		 * has it. */
 		case SH_HISTORY_AHEAD:
 			sh_feed_set_mark(request, i, sh_feed_mark_at(request, i));
 			break;

@@ -14,7 +14,8 @@
 #include "runtime/base/container.h"
 #include "sharding/transport/outgoing.h"
 
-#define ANSWER_MS 10000u /* a part without a response by then counts as lost */
+/* A feed read sent to another node counts as lost after this long without a response. */
+#define ANSWER_MS 10000u
 #define KEPT_MS   10000u /* how long a page is kept for the reader's next request */
 #define TICK_MS   1000u
 
@@ -23,7 +24,9 @@ struct sh_feed_part {
 	/* The request that this part serves. NULL after that request has ended, until the same
 	 * reader's next request takes the part over. */
 	struct sh_feed_request *request;
-	struct rt_bytes reader; /* identifies the reader (see reader_of); malloc'd */
+	/* identifies the client's feed reader by the fields that all its requests share
+	 * (reader_of); malloc'd */
+	struct rt_bytes reader;
 	uint64_t id, node, until_ms;
 	uint64_t shards[SH_BITS];
 	/* Each shard's offset before and after the read. They share an allocation with `marks`. */
@@ -120,8 +123,8 @@ static struct sh_feed_part *part_new(
 	part->request = request;
 	part->node = node;
 	part->reader = reader_of(request);
-	/* A response finds the part by its id, and a request finds it by the reader's hash. The id
-	 * is chosen so that both lead to the same list. */
+	/* A response looks the part up by its id, and a request by the hash of its reader. The id
+	 * is chosen so that both lookups lead to the same hash bucket. */
 	struct sh_feed_part **list = request->remote->parts;
 	part->id = ++feed->part_ids * SH_FEED_PART_LISTS + (uint64_t)(list - feed->parts);
 	memcpy(part->shards, shards, sizeof(part->shards));
@@ -270,8 +273,9 @@ void sh_parts_adopt(struct sh_feed_request *request)
 			feed->kept_bytes -= part->bytes.size;
 			sh_bits_union(remote->asked, part->shards);
 			if (part->waits) {
-				/* The part is a long poll, which returns as soon as these shards
-				 * have events, so their state is known. */
+				/* This sub-request is a long poll, which returns as soon as these
+				 * shards have events. So they need not be asked whether they have
+				 * any. */
 				sh_bits_union(remote->clear, part->shards);
 			}
 			if (part->behind) {
@@ -460,7 +464,8 @@ static void take_failure(struct sh_feed_request *request, const struct sh_feed_p
 	sh_bits_subtract(remote->placed, part->shards);
 }
 
-/* Returns a part whose response is GONE (the position is not in the store's history), or NULL. */
+/* Returns a part (a sub-request to another node) whose response is GONE, meaning that the position
+ * is not in that store's history. Returns NULL if there is none. */
 static const struct sh_feed_part *find_gone(const struct sh_feed_request *request)
 {
 	const struct sh_feed_part *part = first_of(request);
@@ -486,11 +491,14 @@ bool sh_parts_take(struct sh_feed_request *request, struct ac_page *page)
 		if (part->code != TROUPE__CODE__CODE_OK) {
 			take_failure(request, part);
 		} else if (!stands_there(request, part)) {
-			/* The request's position has left the part's start, because this node has
-			 * read these events locally in the meantime. */
+			/* This node has meanwhile read these events locally, so the request has
+			 * moved past the offsets at which the other node's page begins. That page
+			 * is discarded. */
 			sh_bits_subtract(request->remote->clear, part->shards);
 		} else if (!feed_parts_add(request, part, page)) {
-			page->more = true; /* The part stays for the next page. */
+			/* The page is full, so the other node's response is kept for the next
+			 * page. */
+			page->more = true;
 			continue;
 		}
 		feed_parts_drop(request->feed, part);

@@ -53,24 +53,26 @@ struct sh_feed_remote {
 	/* Identifies the reader: its request without position, shards and timeout; malloc'd. */
 	struct rt_bytes reader;
 	struct sh_feed_part **parts; /* the bucket of feed->parts that holds this reader's parts */
-	uint64_t shards[SH_BITS];    /* to be read at other nodes */
+	uint64_t shards[SH_BITS];    /* the shards that must be read from other nodes */
 	uint64_t stay[SH_BITS];   /* the position is ahead of the local log, which will catch up */
 	uint64_t at_end[SH_BITS]; /* the position is "end", whose offset is not known yet */
 	uint64_t asked[SH_BITS];  /* already requested from another node */
-	uint64_t clear[SH_BITS];  /* it is known whether the shard has new events */
+	uint64_t clear[SH_BITS];  /* another node has told whether the shard has new events */
 	uint64_t more[SH_BITS];   /* the shard has more events */
-	uint64_t placed[SH_BITS]; /* the region was asked for the shard's leader */
+	uint64_t placed[SH_BITS]; /* the shard's region has been asked which node leads the shard */
 	uint64_t until_ms;        /* the request fails at this time if a shard is still not found */
 	/* What the request's timer is running for: the timeout for parts in flight (gathering), or
 	 * the pause before the next attempt (resting). */
 	bool gathering, resting;
-	char why[160]; /* the error of the last part that failed */
+	char why[160]; /* the error of the last read at another node (part) that failed */
 };
 
 /* ---- feed_parts.c ---- */
-/* Initialises `reader` and `parts` of a new request->remote. */
+/* Initialises two fields of a new request->remote: `reader`, which identifies the requests of the
+ * same reader, and `parts`. */
 void sh_parts_begin(struct sh_feed_request *request);
-/* Sends a part for these shards to the node, which may wait up to wait_ms for events. */
+/* Sends `node` a part: a read of the feed of these shards only. That node may wait up to wait_ms
+ * for events. */
 void sh_parts_ask(
 	struct sh_feed_request *request, uint64_t node, const uint64_t *shards, uint32_t wait_ms);
 /* Takes over the parts (reads at other nodes) that the same reader's previous request left behind
@@ -80,11 +82,11 @@ void sh_parts_adopt(struct sh_feed_request *request);
 bool sh_parts_pending(const struct sh_feed_request *request);
 /* Returns true if a part of the request has arrived with events. */
 bool sh_parts_have_events(const struct sh_feed_request *request);
-/* Adds the parts that have arrived to the page, as far as they fit. Returns false if the request
- * has failed. */
+/* Adds the events that other nodes have returned for the request (its parts) to the page, as far as
+ * they fit. Returns false if the request has failed. */
 bool sh_parts_take(struct sh_feed_request *request, struct ac_page *page);
-/* Detaches the parts of a request that is ending, so that the reader's next request can adopt
- * them. */
+/* Detaches the parts (reads at other nodes) of a feed request that is ending, so that the same
+ * reader's next request can take them over. */
 void sh_parts_leave(struct sh_feed_request *request);
 void sh_parts_answered(struct sh_feed *feed, uint64_t from, struct rt_bytes answers);
 void sh_parts_tick(struct rt_thread *thread, struct rt_timer *timer);

@@ -4,17 +4,18 @@
 #include "persistence/sweep/sweep.h"
 #include "sharding/feed/feed_core.h"
 
-#define SCAN_MAX 32768u /* maximum records that one piece scans, whether or not they match */
+/* most records, matching or not, that one thread scans for its piece of a page */
+#define SCAN_MAX 32768u
 
 struct shard_read {
 	struct sh_feed_piece *piece;
 	uint32_t shard;
 	size_t stop; /* page size at which to move on to the next shard */
-	/* The newest sweep that has replaced a record of this read by a placeholder. Set only if
-	 * the filter has since_ms. */
+	/* The newest sweep that has replaced one of the records read by a placeholder. Set only if
+	 * filter.since_ms asks the read to fail for removed events. */
 	uint64_t needs;
-	/* A worker may be taking over a built-in example's type name (ac_example_is_changing). Read
-	 * after the records were committed. */
+	/* A worker may be taking over a built-in example's type name (ac_example_is_changing). This
+	 * flag is sampled after the records being read were committed. */
 	bool is_changing;
 };
 
@@ -25,8 +26,9 @@ static bool has_enough(const struct shard_read *read)
 	       piece->scanned >= SCAN_MAX || piece->err != RT_OK;
 }
 
-/* Records which sweep a placeholder of a removed record needs. A replica that was offline receives
- * the placeholders before it receives the sweep that removed the records. */
+/* If the record is a placeholder for a removed record, raises read->needs to the offset of the
+ * sweep that removed it. A replica that was offline receives the placeholders before it receives
+ * that sweep. */
 static rt_err feed_read_note_placeholder(
 	struct shard_read *read, uint64_t offset, struct rt_bytes bytes, struct rt_bytes events)
 {
@@ -143,7 +145,8 @@ static rt_err feed_read_check_horizons(struct shard_read *read, uint64_t from)
 		sweeps = ps_sweep_status_of(piece->store, shard);
 	}
 	/* A read by tag or entity uses the index, and so never sees the placeholders of removed
-	 * records. The store's sweep status tells instead which sweep they need. */
+	 * records, which name the sweep that removed them. Take that sweep from the store's sweep
+	 * status instead. */
 	if (filter->tag.size + filter->pid.size > 0 && from <= indexed && from < sweeps.needed &&
 		sweeps.needed > sweeps.applied && sweeps.needed > read->needs) {
 		read->needs = sweeps.needed;

@@ -19,9 +19,10 @@
 #include "sharding/feed/feed_parts.h"
 #include "sharding/region/region.h"
 
-#define LATE_MS     200u  /* how long local events wait for other nodes to respond */
-#define AGAIN_MS    50u   /* retry interval for a shard that was not found */
-#define PATIENCE_MS 3000u /* how long a request normally retries such a shard */
+#define LATE_MS     200u /* how long local events wait for other nodes to respond */
+#define AGAIN_MS    50u  /* retry interval for a shard that was not found */
+/* how long a request normally retries a shard for which no node was found */
+#define PATIENCE_MS 3000u
 #define POLL_MS     5000u /* duration of one long poll at another node */
 
 static uint64_t feed_remote_now_ms(const struct sh_feed_request *request)
@@ -83,7 +84,8 @@ void sh_feed_remote_done(struct sh_feed_request *request)
 	}
 }
 
-/* Returns the first remote shard for which it is unknown whether it has events, or shard_count. */
+/* Returns the first shard that is read from another node and may have unread events, as far as this
+ * request knows. Returns shard_count if there is none. */
 static uint32_t first_unclear(const struct sh_feed_request *request)
 {
 	const struct sh_feed_remote *remote = request->remote;
@@ -116,8 +118,9 @@ static void feed_remote_gathered(struct sh_feed_request *request)
 	struct ac_page page;
 	request->remote->gathering = false;
 	rt_timer_stop(feed->options.host->thread, &request->timer);
-	/* Skip the local read until the whole position is known. Also skip it half of the time when
-	 * other nodes have sent events, since local events alone could fill every page. */
+	/* Skip reading this node's shards while the start position "end" of some remote shard is
+	 * not resolved to an offset. Also skip it half of the time when other nodes have sent
+	 * events, since local events alone could fill every page. */
 	if (sh_bits_overlap(request->remote->at_end, request->remote->shards) ||
 		(sh_parts_have_events(request) && rt_hash_mix(feed->turn++) % 2 == 0)) {
 		ac_page_init(&page, false, 0);
@@ -235,10 +238,10 @@ static void feed_remote_inquire(struct rt_thread *thread, struct rt_post *post)
 	rt_thread_post(rt_system_thread(system, lookup->thread % threads), post);
 }
 
-/* Returns true if the shard's location must be looked up. If the position is ahead of the local
- * log, only the leader knows more; if the shard is not local, the node that last had it will do. A
- * request from another node is served locally or not at all, or two nodes could ask each other
- * forever. */
+/* Returns true if this node must look up which node to read the shard from. If the position is
+ * ahead of the local log, only the leader can have the later records; if the shard is not local,
+ * the node that last had it will do. A request from another node is served locally or not at all,
+ * or two nodes could ask each other forever. */
 static bool has_to_be_placed(const struct sh_feed_request *request, uint32_t shard, bool here)
 {
 	const struct sh_feed_remote *remote = request->remote;

@@ -1,5 +1,6 @@
-/* feed_serve.c - serves the parts of feed requests that other nodes send. A part is read like any
- * other request, except that it is never passed on to a third node. */
+/* feed_serve.c - serves the reads of some shards (parts) that other nodes send for their feed
+ * requests. A part is read like any other request, except that it is never forwarded to a third
+ * node. */
 #include <stdlib.h>
 #include <string.h>
 

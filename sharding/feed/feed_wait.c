@@ -258,7 +258,9 @@ void sh_feed_committed_more(struct rt_thread *thread, struct rt_post *post)
 		uint64_t upto = sh_feed_committed(feed, scan.shard);
 		if (upto < feed->seen[scan.shard]) {
 			feed->seen[scan.shard] = upto;
-			wake_all_of(&scan); /* The log was replaced, or the shard moved away. */
+			/* The committed offset fell: the log was replaced, or the shard left this
+			 * node. */
+			wake_all_of(&scan);
 		} else if (upto > feed->seen[scan.shard]) {
 			scan_shard(&scan, upto);
 		}

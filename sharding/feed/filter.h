@@ -54,7 +54,7 @@ static inline bool sh_filter_has(const struct sh_filter *filter, uint32_t shard)
 	return sh_bits_has(filter->shards, shard);
 }
 /* Returns true if the record belongs to a command, and its entity matches the filter's type, id and
- * part. Does not check tags. */
+ * partition (`part`, see sh_part_of). Does not check tags. */
 bool sh_filter_matches(const struct sh_filter *filter, const struct ps_record *record);
 /* Returns true if the filter may pass events of this aggregate type. */
 bool sh_filter_follows(const struct sh_filter *filter, struct rt_bytes type);

@@ -1,4 +1,5 @@
-/* find.c - validates a search, narrows its scopes, and runs it as a job on a reader thread. */
+/* find.c - validates a search, narrows its patterns of types and ids (scopes) to the requested id
+ * prefix, and runs it as a job on a reader thread. */
 #include <stdlib.h>
 #include <string.h>
 

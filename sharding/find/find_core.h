@@ -46,7 +46,9 @@ struct sh_find_deleted {
 	struct sh_find_job *finding;
 	struct ps_store *store;
 	struct ps_pid_table read; /* the entities whose tombstones have been read */
-	struct ps_ids *ids;       /* NULL if the index has no tombstone */
+	/* for lookups in the entity index; NULL if the index has no tombstone, so none are
+	 * needed */
+	struct ps_ids *ids;
 	rt_err err;
 };
 /* Call sh_find_deleted_close even if the open fails. It returns `err` if that is an error, or else

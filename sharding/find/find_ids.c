@@ -55,7 +55,8 @@ static bool ids_add(struct listing *listing, struct rt_bytes type, struct rt_byt
 }
 
 /* ---- the index ---- */
-/* Adds the indexed entities of one type and scope. `pid` holds "type|", and has space for an id. */
+/* Adds the indexed entities of one type whose ids match the scope's id pattern. `pid` is a buffer
+ * that holds "type|", and has space for an id after it. */
 static void ids_of_scope(struct listing *listing, struct ps_ids *ids,
 	const struct sh_find_scope *scope, uint8_t *pid, size_t type_size)
 {
@@ -152,8 +153,8 @@ static rt_err ids_read_seq(struct sh_find_job *finding, struct ps_store *store, 
 	(void)snprintf(pid, sizeof(pid), "%s|%s", hit->type, hit->id);
 	const struct ps_id entity = {.shard = finding->shard, .pid = rt_bytes_str(pid)};
 	struct ps_offsets offsets = {.max = UINT32_MAX};
-	/* The row's first sequence number is the fallback if the row is still above the
-	 * watermark. */
+	/* Start with the row's first sequence number. It remains the result if the row is still
+	 * above the index watermark, where the lookup below finds no offsets. */
 	hit->seq = ps_ids_last_row(ids, entity.pid);
 	rt_err err = ps_store_index(store, &entity, hit->seq, &offsets, &finding->info);
 	if (err == RT_OK && offsets.count > 0) {
@@ -165,8 +166,8 @@ static rt_err ids_read_seq(struct sh_find_job *finding, struct ps_store *store, 
 	return err;
 }
 
-/* Reads from the index the sequence number of each hit that has none yet, because all of that
- * entity's records are already indexed. */
+/* Reads from the index the sequence number of each search hit (an entity) whose `seq` is still 0.
+ * Such an entity has all of its records in the index. */
 static rt_err ids_read_seqs(struct sh_find_job *finding, struct ps_store *store)
 {
 	struct ps_ids *ids = ps_ids_open(store, finding->shard);

@@ -14,10 +14,12 @@ struct scan {
 	struct sh_words *words;
 	struct ac_codec codec;
 	struct sh_find_deleted deleted;
-	size_t bytes;       /* bytes read in all windows */
-	uint64_t oldest_ms; /* the oldest time in the windows that were read completely */
+	size_t bytes; /* bytes read in all windows */
+	/* the oldest time in the windows (ranges of the log) that were read completely */
+	uint64_t oldest_ms;
 
-	/* The state of the current window. A ring buffer keeps its last `room` hits. */
+	/* The state of the current window, the range of the log that is being scanned. The ring
+	 * buffer keeps the window's last `room` hits. */
 	uint64_t seen, window_ms;
 	Troupe__Find__Hit *ring[SH_FIND_HITS];
 	size_t hit_count, room;
@@ -73,8 +75,8 @@ static bool text_visit(void *arg, uint64_t offset, struct rt_bytes bytes)
 	return scan->err == RT_OK && scan->bytes < SH_FIND_BYTES;
 }
 
-/* Appends the hits of a completely read window, newest first, or frees those of an incomplete
- * window. */
+/* Appends the hits of the span of records just searched to the result, newest first. If the span
+ * was not read to its end (`through` is false), frees its hits instead. */
 static void text_take_hits(struct scan *scan, bool through)
 {
 	struct sh_find_job *finding = scan->finding;
@@ -124,12 +126,13 @@ static rt_err text_windows(struct scan *scan, struct ps_store *store, uint64_t l
 		count = count < found->left - end ? count : found->left - end;
 		RT_TRY(text_window(scan, store, count));
 		if (found->left == upto) {
-			/* Large records: retry with fewer, or the search stalls. */
+			/* The window's records were too large to finish. Retry with fewer records,
+			 * or the search would never advance. */
 			count = scan->seen / 2 + (scan->seen < 2);
 			scan->bytes = 0;
 			continue;
 		}
-		/* Limit the next window to about half of the remaining byte budget. */
+		/* Size the next range of records to use about half of the bytes still allowed. */
 		uint64_t spare = scan->bytes < SH_FIND_BYTES ? SH_FIND_BYTES - scan->bytes : 0;
 		uint64_t fit = spare * (upto - found->left) / (scan->bytes + 1) / 2;
 		count = count * WINDOW_GROWS < fit ? count * WINDOW_GROWS : fit;

@@ -31,11 +31,14 @@ struct word {
 	size_t packed_size[3];
 };
 
-/* Caches what is known about the words from an event's type alone. */
+/* Caches, for one event type, which search words can match regardless of an event's stored
+ * bytes. */
 struct kind {
 	uint64_t hash;
-	uint32_t named;  /* the words that occur in the event's name */
-	uint32_t hidden; /* the words that may be in its JSON without being in its stored bytes */
+	uint32_t named; /* the words that occur in the event's name */
+	/* Bits of the search words that may occur in the event's JSON although they do not occur in
+	 * its stored bytes. */
+	uint32_t hidden;
 };
 
 struct buffer {
@@ -321,7 +324,8 @@ static bool words_is_packed_in(const struct word *word, struct rt_bytes payload)
 	return is;
 }
 
-/* Returns false if one of the wanted words is certainly absent. */
+/* Returns false if one of the `wanted` words (bit i for word i) is certainly absent from the
+ * payload. The words in `hidden` cannot be ruled out by searching the raw bytes. */
 static bool words_may_be_in(
 	struct sh_words *words, uint32_t wanted, uint32_t hidden, struct rt_bytes payload)
 {

@@ -1,5 +1,5 @@
-/* bootstrap.c - lets a node without data join a cluster or found one, and strands it if its data
- * seems to be lost. */
+/* bootstrap.c - lets a node without data join a cluster or found one. If the node seems to have
+ * lost its data, it is "stranded" instead: it waits for an operator's decision. */
 #include "sharding/node/bootstrap.h"
 
 #include <stdio.h>
@@ -33,7 +33,9 @@ static void bootstrap_wait(struct sh_node *node, const char *why, bool stranded)
 	sh_admission_set(node, SH_ADMISSION_CLOSED, why);
 }
 
-/* Returns true if nodes of an old cluster could know this node's port. */
+/* Returns true if this node's address is fixed: it is advertised explicitly, or is exactly the
+ * configured listen URL. Only then could a cluster to which this node once belonged still dial
+ * it. */
 static bool bootstrap_knows_port(const struct sh_node *node)
 {
 	const struct sh_node_cluster *cluster = &node->options.cluster;

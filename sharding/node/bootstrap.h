@@ -22,7 +22,8 @@
 #include "sharding/cluster/cluster.pb-c.h"
 #include "sharding/node/peers.h"
 
-/* Name of the file in the data directory that says why the node is stranded. */
+/* Name of the file in the data directory that says why the node is stranded: it has no data, but an
+ * existing cluster dials it as a member, so it waits for an operator's decision. */
 #define SH_STRANDED "stranded"
 
 struct sh_node;
@@ -32,8 +33,9 @@ struct sh_node;
  * if the node was stopped, and RT_E_INVAL, with the reason in info, if the cluster refused it. */
 RT_NODISCARD rt_err sh_bootstrap_run(
 	struct sh_node *node, Troupe__Cluster__Joined **joined, struct rt_errinfo *info);
-/* Marks the node as stranded and blocks until it is stopped; then returns RT_E_CLOSED. `why` is the
- * reason given to callers, or NULL to use the text of the file SH_STRANDED. */
+/* Marks the node as stranded (it has lost its data, and waits for an operator), and blocks until
+ * the node is stopped; then returns RT_E_CLOSED. `why` is the reason given to callers, or NULL to
+ * use the text of the file SH_STRANDED. */
 RT_NODISCARD rt_err sh_bootstrap_strand(struct sh_node *node, const char *why);
 
 /* Writes a message for the operator to out: the node `who` of another cluster has dialled this node

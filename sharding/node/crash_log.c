@@ -18,7 +18,8 @@
 
 #define RECEIPTS_MS 300u /* how long a dying process waits for acknowledgements */
 #define LIST_BYTES  (AC_CRASHES_MAX * AC_CRASH_BYTES)
-/* The dying process and the thread write at different file offsets, so they need no lock. */
+/* A crashing process writes its own note at the file offset OWN_AT, and the crash log's thread
+ * writes the list of notes at LIST_AT. They do not overlap, so they need no lock. */
 #define OWN_AT      0
 #define LIST_AT     AC_CRASH_BYTES
 
@@ -31,7 +32,7 @@ static struct {
 	sem_t wake;
 	_Atomic bool stopping, unsaved;
 
-	uint8_t own[AC_CRASH_BYTES]; /* this process's crash note */
+	uint8_t own[AC_CRASH_BYTES]; /* The encoded description of this process's own crash. */
 	_Atomic bool dying;          /* true once `own` is filled in */
 	/* How many nodes were sent this process's crash note, and how many have sent it back. */
 	_Atomic uint32_t told, receipts;

@@ -19,7 +19,8 @@
 
 struct sh_joining {
 	struct sh_node_keys keys;
-	bool enters; /* true to send the CLUSTER call "enter" instead of Join */
+	/* true to join with the call "enter" (of the kind CLUSTER) instead of the command Join */
+	bool enters;
 	struct troupe_client *client;
 	struct rt_bytes payload;
 

@@ -13,8 +13,8 @@
 
 #define HELLO_MS 200u /* read timeout; a peer sends its hello right after connecting */
 #define NEAR_MS  (2u * SH_RETRY_MS * SH_RETRY_TIMES)
-/* For an address that is not local: this machine may have been down, so a peer's earlier attempt to
- * connect may first have to time out. */
+/* How long to listen for peers if this node's address is not local. This machine may have been
+ * down, so a peer's earlier attempt to connect may first have to time out. */
 #define FAR_MS   (SH_CONNECT_MS + NEAR_MS)
 
 static bool probe_readable(int fd, uint32_t for_ms)

@@ -195,7 +195,8 @@ static void to_thread(void *arg, uint32_t thread, struct rt_bytes frame)
 	struct sh_node *node = arg;
 	struct inner *inner = malloc(sizeof(*inner) + frame.size);
 	if (inner == NULL) {
-		return; /* Dropping is safe: tables and reports are resent. */
+		/* Dropping the frame is safe: cluster tables and node reports are sent again. */
+		return;
 	}
 	*inner = (struct inner){.post.run = run_inner, .node = node->self.node, .size = frame.size};
 	memcpy(inner->bytes, frame.data, frame.size);

@@ -18,8 +18,8 @@
 
 /* ---- presence: the node's identity ---- */
 
-/* Any caller may ask for the presence, so a TLS node gives its public identity instead of its join
- * key. */
+/* Writes the value that identifies this node in the response to "presence". Any caller may make
+ * that call, so a TLS node gives its public identity key instead of the key with which it joins. */
 void sh_node_alias(const struct sh_node *node, char out[SH_ID_CHARS + 1])
 {
 	const struct rt_identity *identity = node->options.keys.identity;
@@ -27,7 +27,8 @@ void sh_node_alias(const struct sh_node *node, char out[SH_ID_CHARS + 1])
 	out[SH_ID_CHARS] = '\0';
 }
 
-/* Responds to "presence". The caller holds the node's mutex. A node without data has no id yet. */
+/* Responds to the call "presence", which asks who this node is. A node without data has no node id
+ * yet, and responds with its alias. The caller holds the node's mutex. */
 static void admission_presence(struct sh_node *node, struct ac_call *call)
 {
 	char alias[SH_ID_CHARS + 1];
@@ -133,8 +134,8 @@ static bool admission_take_one(struct sh_node *node, struct ac_call *call)
 	uv_mutex_lock(&node->mutex);
 	int state = atomic_load_explicit(&admission->state, memory_order_relaxed);
 	memcpy(why, admission->why, sizeof(why));
-	/* Respond to "presence" under the mutex: once it is released, a new node may open its store
-	 * and get its id. */
+	/* Respond to the call "presence" while holding the mutex, because a new node may open its
+	 * store and get its id as soon as the mutex is released. */
 	bool told = call->operation == AC_OP_CLUSTER_PRESENCE &&
 		    (state == SH_ADMISSION_CLOSED ||
 			    (state == SH_ADMISSION_QUEUE && node->membership.is_checking_join));

@@ -81,7 +81,8 @@ struct rt_bytes sh_node_route(const struct sh_node *node, const struct ac_call *
 		return forwarded ? sh_routes_find(&node->routes, call->out.node)
 				 : (struct rt_bytes){0};
 	}
-	/* A node that has no cluster table yet may not know its own id. */
+	/* A ping may ask for this node's address, but its id is certain only with a cluster
+	 * table. */
 	bool asks = call->in.kind == TROUPE__KIND__KIND_PING &&
 		    call->out.code == TROUPE__CODE__CODE_OK &&
 		    rt_bytes_is(call->in.name, PR_PING_ROUTE) &&

@@ -25,10 +25,12 @@ struct sh_fanout {
 	void (*done)(struct sh_fanout *fanout);
 
 	struct sh_fanout_part {
-		struct ac_call call; /* must be first: cast to the part */
+		/* must be first: a pointer to it is cast to its sh_fanout_part */
+		struct ac_call call;
 		struct sh_fanout *fanout;
 		char id[12];
-		/* The caller may keep the unpacked reply here, and how many of its items it has merged. */
+		/* For the caller's use while it merges the shards' replies: this shard's unpacked
+		 * reply, and how many of its items are merged so far. */
 		void *reply;
 		size_t taken;
 	} * parts;

@@ -33,7 +33,9 @@ struct sh_admission {
 	_Atomic int state; /* enum sh_admission_state */
 	char why[1024];    /* the reason for rejecting calls */
 	struct ac_calls waiting;
-	_Atomic bool stranded; /* the node waits for an operator's decision (bootstrap.h) */
+	/* the node seems to have lost its data, and waits for an operator's decision
+	 * (bootstrap.h) */
+	_Atomic bool stranded;
 };
 
 /* The node's state as a member of a cluster. */
@@ -48,7 +50,8 @@ struct sh_membership {
 	char founder[SH_ID_CHARS + 1];
 	struct sh_coordinator_options coordinator;
 	Troupe__Cluster__Build build;
-	_Atomic bool heard;           /* a cluster table has arrived since the start */
+	/* the coordinator's table of members and placements has arrived since the start */
+	_Atomic bool heard;
 	struct sh_presences *seeking; /* asks for the other nodes' current addresses */
 	uint32_t rounds;              /* how often `seeking` has polled the --join URLs */
 	/* The warning that a --join URL belongs to another cluster has been logged. */
@@ -65,13 +68,17 @@ struct sh_catalog {
 	struct rt_timer timer;
 	uint64_t committed; /* the meta group's committed offset at the last read */
 	uint32_t ticks;
-	/* For each workers' type: for how many ticks the release that the catalog shows to clients
-	 * has had no worker, while another release of the type has had one. */
+	/* For each aggregate type that runs in workers: for how many ticks its shown release (the
+	 * one that clients see) has had no worker, while another release of the type has had
+	 * one. */
 	uint8_t gone_ticks[AC_PUBLISHED_MAX];
-	/* Remembers a release check that may outlast the worker's wait for its hello. The worker
-	 * gets the result at its next hello. */
+	/* Remembers a release check that may take longer than the worker waits for the response to
+	 * its Hello, the call that opens a session. The worker gets the result at its next
+	 * Hello. */
 	struct sh_slow_check {
-		const struct ac_type *type; /* holds a reference; NULL if there is no such check */
+		/* the release being checked, to which this holds a reference; NULL if there is no
+		 * such check */
+		const struct ac_type *type;
 		uint64_t since_ms;
 		bool rejected;
 		char why[SH_REJECTION_TEXT];
@@ -105,7 +112,8 @@ struct sh_node {
 	struct ac_positional *positional;
 	struct ac_consumers_load consumers_load;
 	struct sh_feed *feed;
-	_Atomic uint64_t *committed, *since; /* indexed by group (struct sh_region_options) */
+	/* Two arrays of offsets, indexed by Raft group; struct sh_region_options describes them. */
+	_Atomic uint64_t *committed, *since;
 	struct sh_tails *tails;
 	struct ac_sessions *sessions;
 	struct sh_usage *usage;
@@ -139,7 +147,9 @@ bool sh_node_restart(struct sh_node *node, const char *why);
 uint64_t sh_node_random(void);
 
 /* ---- node_calls.c ---- */
-/* Completes a call that was not counted as in flight: runs its `done`. */
+/* Resumes a command after positional.h has checked it. An old process manager numbers its commands
+ * in the order of sending, and the check compares each command with the one that was stored earlier
+ * under its number. */
 void sh_node_return(struct ac_call *call);
 /* Resumes the command of a process manager that numbers its commands by position, once it has been
  * compared with the command recorded for that number (positional.h). */
@@ -160,7 +170,8 @@ void sh_catalog_drop(struct sh_node *node, const struct ac_type *type,
 	void (*done)(void *arg, uint32_t code, const char *why), void *arg);
 /* Implements ac_retire_snapshots (actors/checks/state_checks.h). Any thread may call it. */
 void sh_catalog_retire(void *node, const struct ac_type *type, uint32_t count);
-/* Called on each shard thread. */
+/* Starts the catalog's periodic timer. Called on each shard thread, but acts only on the one that
+ * runs the catalog. */
 void sh_catalog_start(struct sh_node *node, struct sh_region *region);
 
 /* ---- services/releases.c ---- */
@@ -171,9 +182,11 @@ void sh_node_answer_catalog(struct sh_node *node, struct ac_call *call);
 /* Sets the admission state. Queued calls are submitted if it becomes OPEN, and rejected with `why`
  * if it becomes CLOSED. */
 void sh_admission_set(struct sh_node *node, enum sh_admission_state state, const char *why);
-/* Queues or rejects a list of calls that arrives while admission is not open. */
+/* Writes the id by which other nodes know this node while it has no data, and so no node id: its
+ * public identity with TLS, and otherwise its join key. */
 void sh_admission_take(struct sh_node *node, struct ac_call *chain);
-/* Writes the key by which other nodes know this node while it has no data. */
+/* Writes the key by which other nodes know this node before it has data and a node id: its public
+ * TLS identity if it has one, and otherwise its join key. */
 void sh_node_alias(const struct sh_node *node, char out[SH_ID_CHARS + 1]);
 /* Responds to the call "presence" (presence.h), which a node does in any state. */
 void sh_node_presence(struct sh_node *node, struct ac_call *call);
@@ -199,7 +212,8 @@ RT_NODISCARD rt_err sh_node_open_peers(struct sh_node *node, struct rt_errinfo *
 RT_NODISCARD rt_err sh_node_check_join(struct sh_node *node, struct rt_errinfo *info);
 /* Applies the state of a newer cluster table; implements `table` of struct sh_region_options. */
 void sh_node_take_table(void *node, const Troupe__Cluster__ClusterState *state);
-/* Accepts and dials the state's members; implements `members` of struct sh_region_options. */
+/* Accepts connections from the nodes that `state` lists as members, and dials them; implements
+ * `members` of struct sh_region_options. */
 void sh_node_take_members(void *node, const Troupe__Cluster__ClusterState *state);
 /* These two call the options `refused` and `left` of struct sh_node_cluster, if they are set. */
 void sh_node_refused(struct sh_node *node, const char *why);
@@ -251,7 +265,8 @@ void sh_node_answer_hash(struct sh_node *node, struct ac_call *call);
 /* Call it once the store is open. sh_usage_free does nothing for NULL. */
 struct sh_usage *sh_usage_new(struct sh_node *node);
 void sh_usage_free(struct sh_usage *usage);
-/* Stops the pauses in usage scans, so that none delays shutdown. Call it on shard thread 0. */
+/* Makes the scans for the "usage" call run without pausing, so that none delays shutdown. Call it
+ * on shard thread 0. */
 void sh_usage_stop(struct sh_usage *usage);
 /* Responds to an admitted CLUSTER "usage"; docs/protocol.md has the fields. */
 void sh_node_answer_usage(struct sh_node *node, struct ac_call *call);

@@ -54,8 +54,8 @@ static char *identity_rpc_url(struct sh_node *node)
 	return rpc != NULL ? rpc : (char *)(uintptr_t) "";
 }
 
-/* Announces the identity together with the node's addresses, because invitations name them as soon
- * as the node is ready. */
+/* Announces the node's TLS identity to the coordinator. The node's addresses are sent along,
+ * because invitations name those addresses as soon as the node is ready. */
 static void identity_announce(struct sh_node *node, const Troupe__Cluster__Member *self,
 	uint64_t seq, const char *authority, struct rt_errinfo *info)
 {

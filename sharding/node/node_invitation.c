@@ -156,7 +156,8 @@ static void invite_looked(struct ac_call *step)
 		state == NULL ? NULL : sh_cluster_node(state, invite->node->self.node);
 	bool stands = self != NULL && self->identity[0] != '\0';
 	bool member = stands && invite_is_member(invite, state);
-	/* Join would refuse the node too, but only after its invitation is used up. */
+	/* Check the version here: the command Join would refuse a node that is too old as well, but
+	 * only after the node's invitation is used up. */
 	char mismatch[SH_MISMATCH_BYTES] = "";
 	if (stands && sh_build_level(invite->said->build) < state->feature_level) {
 		sh_version_explain(

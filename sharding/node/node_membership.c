@@ -26,10 +26,11 @@
 /* how long a cluster counts as just founded */
 #define FRESH_NS         (600u * UINT64_C(1000000000))
 #define ROUNDS           3u   /* minimum number of polling rounds in sh_node_find_peers */
-#define ROUNDS_UNSETTLED 30u  /* the same, while --join may name another cluster */
+#define ROUNDS_UNSETTLED 30u  /* replaces ROUNDS while --join may name another cluster */
 #define CHECK_MS         500u /* how long startup waits for the --join nodes to respond */
 #define CHECK_STEP_MS    5u
-/* The file that holds a newly joined node's first cluster table until the store has that table. */
+/* The file that holds a newly joined node's first ClusterTable (the cluster's state and leaders)
+ * until the store has that table. */
 #define MEMBERS          "members"
 #define MEMBERS_BYTES    (256u * 1024u)
 
@@ -73,8 +74,8 @@ bool sh_node_is_blank(const char *dir)
 	return !sh_node_has_data(dir) && !sh_node_has_file(dir, SH_JOINING);
 }
 
-/* Saves the members from the join response. A node that knew no members would refuse them all, and
- * so never get a table. */
+/* Saves the members from the join response. A node that knew no members would refuse their
+ * connections, and so would never receive the coordinator's cluster table. */
 static rt_err write_members(
 	const char *dir, const Troupe__Cluster__Joined *joined, struct rt_errinfo *info)
 {
@@ -112,8 +113,9 @@ static rt_err keep_members(struct sh_node *node, struct rt_errinfo *info)
 	return err == RT_OK ? ps_file_remove(node->options.dir, MEMBERS, info) : err;
 }
 
-/* Creates the store with the row "self" already in it, so that a node which is killed now does not
- * later mistake itself for a founder. */
+/* Creates the store of a node that has joined a cluster. The row "self", the node's identity, is in
+ * the store from the start. Otherwise a node that is killed at this point would find a store
+ * without that row, and assume that it had founded a cluster. */
 static rt_err make_joined(struct sh_node *node, struct ps_store_options *store,
 	const Troupe__Cluster__Joined *joined, struct rt_errinfo *info)
 {
@@ -243,8 +245,9 @@ void sh_node_left(struct sh_node *node)
 	}
 }
 
-/* If this node founded its cluster moments ago, it has most likely lost its data, and stops
- * serving. Otherwise this node merely has an address that the other cluster once used. */
+/* Handles a node of another cluster that dials this node as one of its members. If this node
+ * founded its own cluster moments ago, it most likely is that member and has lost its data, so it
+ * stops serving. Otherwise this node merely has an address that the other cluster once used. */
 void sh_node_on_foreign(struct sh_node *node, const struct sh_identity *who, uint64_t wanted)
 {
 	char why[sizeof(node->admission.why)];

@@ -177,8 +177,8 @@ void sh_peers_dial_later(struct sh_peers *peers, uint64_t node, const char *url)
 	rt_thread_post(rt_system_thread(peers->node->system, 0), &later->post);
 }
 
-/* Returns the member's version. The handshake takes precedence over the cluster table, because an
- * old coordinator records no versions there, or stale ones. */
+/* Returns the member's software version. What its handshake showed takes precedence over the
+ * cluster table, in which a coordinator of an old release records no versions, or stale ones. */
 static const char *peers_version_of(const struct sh_known_peer *known)
 {
 	if (known->greeted && known->feature_level == 0) {
@@ -244,7 +244,8 @@ static bool peers_take_node(
 	known->health.dead = member->state == TROUPE__CLUSTER__NODE_STATE__NODE_DEAD;
 	snprintf(known->version, sizeof(known->version), "%s",
 		member->build != NULL ? member->build->version : "");
-	/* The identity and `left` are permanent, even if an older table arrives later. */
+	/* A member's identity and `left` flag stay once set, even if an older cluster table
+	 * arrives. */
 	if (known->identity[0] == '\0') {
 		snprintf(known->identity, sizeof(known->identity), "%s", member->identity);
 	}

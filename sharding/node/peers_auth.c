@@ -51,8 +51,9 @@ bool sh_peers_on_known(void *arg, const struct sh_identity *who, char *why, size
 	if (known == NULL) {
 		snprintf(why, capacity, "node %llu is not known as a member here (yet)",
 			(unsigned long long)who->node);
-		/* This node may run on an old copy of its directory, made before the caller joined.
-		 * Check for that, although no identity is recorded for the caller. */
+		/* The caller may be unknown because this node runs on an old copy of its directory,
+		 * made before the caller joined. Check for that, although there is no recorded TLS
+		 * identity to verify the caller against. */
 		if (peers_is_it(peers, &(struct sh_known_peer){0}, who->identity)) {
 			(void)sh_copies_check(peers->node->copies, who, peers->url);
 		}
@@ -102,7 +103,7 @@ void sh_peers_on_refused(void *arg, uint64_t node, const char *why)
 	if (rt_bytes_has_prefix(rt_bytes_str(why), SH_REFUSAL_OTHER) ||
 		rt_bytes_has_prefix(rt_bytes_str(why), SH_REFUSAL_NODE) ||
 		rt_bytes_has_prefix(rt_bytes_str(why), SH_REFUSAL_NEW)) {
-		return; /* Another node has that address now; the member may return. */
+		return; /* A different node is at the member's address; the member may come back. */
 	}
 	uint64_t now_ms = rt_clock_now_ms();
 	uv_mutex_lock(&peers->lock);
@@ -121,7 +122,8 @@ void sh_peers_on_refused(void *arg, uint64_t node, const char *why)
 	peers->refused_said = peers->refused_said || say;
 	uv_mutex_unlock(&peers->lock);
 	(void)node;
-	/* The table that removes this node may never arrive, so a peer's refusal counts too. */
+	/* The cluster table that removes this node may never arrive, so also believe a peer that
+	 * refuses this node because it has left. */
 	if (strstr(why, LEFT_WORDS) != NULL) {
 		sh_node_left(peers->node);
 	} else if (is_clone) {

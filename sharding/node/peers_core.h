@@ -16,8 +16,9 @@ struct sh_known_peer {
 	char identity[RT_IDENTITY_CHARS + 1]; /* TLS identity; empty if none is recorded */
 	char url[SH_PEERS_TEXT_MAX];          /* the URL that this node dials */
 	char told[SH_PEERS_TEXT_MAX];         /* the URL in the newest cluster table */
-	char version[SH_BUILD_TEXT_MAX + 1];  /* from the newest table; may be empty */
-	uint32_t feature_level;               /* from the last handshake, if `greeted` */
+	/* the peer's version in the newest cluster table; may be empty */
+	char version[SH_BUILD_TEXT_MAX + 1];
+	uint32_t feature_level; /* from the last handshake, if `greeted` */
 	bool greeted, hung_up, left, up;
 	struct sh_health health; /* health.text is owned by this struct */
 };
@@ -26,7 +27,9 @@ struct sh_peers {
 	struct sh_node *node;
 	struct sh_inboxes *inboxes;
 	struct sh_transport *transport;
-	uv_poll_t intake; /* used if there is only one shard thread; closed with its loop */
+	/* Lets the shard thread read incoming frames itself, if there is only one shard thread.
+	 * Closed with that thread's loop. */
+	uv_poll_t intake;
 	bool lent;
 	struct sh_relay *relay;
 	uint64_t instance;
@@ -36,9 +39,11 @@ struct sh_peers {
 	uv_mutex_t lock;
 	struct sh_known_peer *known;
 	uint32_t known_count, known_cap;
-	uint32_t up_count;         /* number of connected nodes */
-	uint64_t refused_since_ms; /* when refusals began; 0 if none, or a peer has connected */
-	uint64_t clone_since_ms;   /* when a peer first said that this node is already running */
+	uint32_t up_count; /* number of connected nodes */
+	/* when peers began to refuse this node's connections; 0 if none has, or a peer has
+	 * connected since */
+	uint64_t refused_since_ms;
+	uint64_t clone_since_ms; /* when a peer first said that this node is already running */
 	bool refused_said, was_connected;
 	uint32_t feature_level; /* the cluster's feature level; it never decreases */
 	char needed_version[SH_BUILD_TEXT_MAX + 1];

@@ -89,7 +89,8 @@ struct sh_raft_message {
 	 * have forgotten votes and entries), its nonce, a number that differs at each start. */
 	uint64_t commit;
 	/* In a rejecting APPEND_RESULT: the index to retry from. In APPEND to a member with
-	 * amnesia: its nonce, once an entry newer than its data loss (its fence) is committed. */
+	 * amnesia: the nonce that the member sent (see `commit`), but only once an entry newer than
+	 * the member's data loss (its fence) is committed. */
 	uint64_t hint;
 	/* Number of the heartbeat round that confirms leadership; a result echoes the newest round
 	 * that its sender has seen. */
@@ -133,7 +134,8 @@ struct sh_out {
 		} hard;
 		struct {
 			uint64_t from; /* log index of the first entry */
-			uint64_t term; /* term of the entries, unless they came in a message */
+			/* term of the entries, unless they came from a leader's message */
+			uint64_t term;
 			uint64_t generation;
 			uint32_t count;
 			uint32_t skip;
@@ -214,7 +216,8 @@ struct sh_raft_peer { /* The leader's view of one member's replication progress.
 	uint64_t install_at; /* when the last INSTALL was sent to the peer */
 	/* For each full group of SH_INFLIGHT_GROUP appends in flight, its last log index. */
 	uint64_t group_end[SH_INFLIGHT_GROUPS];
-	/* Number of entries in group_end, and of appends sent since the last full group. */
+	/* The number of used items in group_end, and the number of appends sent since its last item
+	 * was added. */
 	uint8_t group_count, group_messages;
 	uint8_t state;
 	bool probing; /* in state PROBE: a probe is in flight */
@@ -225,8 +228,9 @@ struct sh_raft_peer { /* The leader's view of one member's replication progress.
 	/* The peer's last response had SH_FLAG_LISTENS (sh_raft_set_listens). */
 	bool listens;
 	uint64_t commit_sent; /* the newest commit index that was sent to the peer */
-	/* For a peer with amnesia: the number that identifies its start, and the index of the entry
-	 * that must be committed before it takes part again. Otherwise fence is 0. */
+	/* For a peer with amnesia: `nonce` identifies the peer's current start, and `fence` is the
+	 * index of the entry that must be committed before the peer takes part again. For other
+	 * peers `fence` is 0. */
 	uint64_t nonce, fence;
 };
 
@@ -281,8 +285,9 @@ struct sh_raft {
 	uint8_t granted;    /* while candidate: bit i is set if member i granted its vote */
 	bool transfer_vote; /* while candidate: the leader requested this election */
 	bool removed;
-	/* This node is a learner in its own log, and has long been refusing its vote to a candidate
-	 * with an older log. It may then campaign itself. */
+	/* True if this node is a learner according to its own log, and has long been refusing its
+	 * vote to a candidate with an older log, which lists it as a voter. To end that deadlock,
+	 * this node may campaign itself. */
 	bool blocks_election;
 	struct sh_raft_install install;
 
@@ -304,11 +309,13 @@ struct sh_raft {
 	uint64_t contact;
 	bool had_contact;
 	bool is_level; /* as follower: `commit` has reached the leader's last known commit index */
-	bool behind, listens; /* as set by sh_raft_set_behind and sh_raft_set_listens */
-	uint64_t deadline;    /* as follower or candidate: when to start an election */
+	/* `behind`: this node lags too much to be made leader (sh_raft_set_behind). `listens`: it
+	 * wants prompt notice of commits (sh_raft_set_listens). */
+	bool behind, listens;
+	uint64_t deadline; /* as follower or candidate: when to start an election */
 	struct {
 		uint64_t round, stamp;
-	} echo; /* as follower: the leader's newest round, echoed in each response */
+	} echo; /* as follower: the leader's newest heartbeat round, echoed in each response */
 	/* The number of the newest heartbeat round and the time at which it began. Each election
 	 * also takes a round number. */
 	uint64_t round, round_at;
@@ -319,16 +326,19 @@ struct sh_raft {
 struct sh_raft_restore {
 	uint64_t term, vote;
 	uint64_t floor, floor_term;
-	/* Log index of the membership entry in force at the floor. */
+	/* Log index of the membership entry in force at `floor`, the log's compaction point. */
 	uint64_t set_index;
-	/* The membership at the floor; empty if the node knows none and waits to be added. */
+	/* The membership in force at `floor`, the index up to which the log is compacted. Empty if
+	 * the node knows no membership and waits to be added to the group. */
 	struct sh_members members;
-	uint64_t commit;                    /* index known to be committed; at least the floor */
-	struct sh_raft_entry_id vote_floor; /* the stored value of sh_raft.vote_floor */
+	/* index known to be committed; at least `floor`, up to which the log is compacted */
+	uint64_t commit;
+	/* the last entry of a log that this node has discarded; see sh_raft.vote_floor */
+	struct sh_raft_entry_id vote_floor;
 };
-/* Initialises the core from its stored state up to the floor. Next, pass the entries above the
- * floor to sh_raft_restore_entries in order, then call sh_raft_start. A new shard has term 0, floor
- * 0 and its initial members. */
+/* Initialises the Raft state machine from its stored state up to the floor, the index up to which
+ * the log is compacted. Next, pass the entries above the floor to sh_raft_restore_entries in order,
+ * then call sh_raft_start. A new shard has term 0, floor 0 and its initial members. */
 RT_NODISCARD rt_err sh_raft_init(struct sh_raft *raft, const struct sh_raft_settings *settings,
 	const struct sh_raft_restore *restore, struct sh_out_queue *out);
 /* Restores the next `count` entries of the log, which all have this term. `members` is NULL, or the

@@ -65,9 +65,10 @@ bool sh_raft_is_whole(const struct sh_raft *raft)
 }
 
 /* A node may campaign only if its log is as up to date as any log that it has discarded. It must
- * also be a voter, with two exceptions. A member that is being demoted or removed may be the only
- * node with that entry, so no other node could win [D 4.2.2]. A learner may be needed by a
- * candidate whose older log lists it as a voter, and cannot vote for that log (note_blocking). */
+ * also be a voter, with two exceptions. First, a member that is being demoted or removed may be the
+ * only node that has this membership change, so no other node could win [D 4.2.2]. Second, a
+ * learner may block an election: a candidate with an older log, which still lists the learner as a
+ * voter, needs its vote, but the learner cannot vote for an older log (note_blocking). */
 bool sh_core_may_campaign(const struct sh_raft *raft)
 {
 	return !raft->removed && !raft->install.running && sh_raft_is_whole(raft) &&
@@ -208,7 +209,8 @@ static void answer_vote(
 	struct sh_raft *raft, const struct sh_raft_message *m, uint64_t term, bool granted)
 {
 	if (term == 0) {
-		return; /* A member that lost its data may know no term to put in a message. */
+		/* A member that lost its data may know no term yet, and so cannot respond. */
+		return;
 	}
 	struct sh_raft_message *result = sh_core_send(raft, SH_MSG_VOTE_RESULT, m->from);
 	result->term = term;
@@ -224,8 +226,8 @@ static bool tell_removed(struct sh_raft *raft, const struct sh_raft_message *m)
 	const struct sh_raft_set *newest = sh_raft_members(raft);
 	const struct sh_raft_set *set = sh_raft_members_at(raft, raft->commit);
 	/* A new leader's commit index may lag, so any membership after `set` may be committed
-	 * already. Only `set` and `newest` are searched for the sender, so say nothing if another
-	 * membership lies between them. */
+	 * already. Only `set` and `newest` are searched for the sender, so do not declare it
+	 * removed if another membership lies between them. */
 	if (raft->role != SH_LEADER || newest - set > 1 ||
 		sh_members_find(&set->members, m->from) >= 0 ||
 		sh_members_find(&newest->members, m->from) >= 0) {
@@ -238,10 +240,10 @@ static bool tell_removed(struct sh_raft *raft, const struct sh_raft_message *m)
 	return true;
 }
 
-/* Lets this learner campaign if it refuses its vote to a voter with an older log, and there has
- * long been no leader. The voters that could win without this vote are then gone or have lost data.
- * The learner leads only until its first entry is committed (sh_core_advance), by which time the
- * voters have its log. */
+/* Allows this learner to campaign if there has long been no leader, and the learner refuses its
+ * vote to a voter because that voter's log is older than its own. Any voter that could win without
+ * this vote must then be gone or have lost data. The learner leads only until its first entry is
+ * committed (sh_core_advance), by which time the voters have its log. */
 static void note_blocking(struct sh_raft *raft, const struct sh_raft_message *m)
 {
 	const struct sh_members *members = &sh_raft_members(raft)->members;

@@ -174,10 +174,10 @@ void sh_core_on_append(
 	}
 }
 
-/* Remembers where the log ends before an install discards it, so that this node never votes for a
- * less up-to-date log (vote_floor). The remembered entry is capped at m->index, the leader's
- * compaction point: this log lacks the leader's entry there, so all of its committed entries are
- * older. */
+/* Remembers the log's last entry, as vote_floor, before fetching the whole shard discards the log,
+ * so that this node never votes for a less up-to-date candidate. The entry is capped at m->index,
+ * the leader's compaction point. That is safe: this log lacks the leader's entry at m->index, so
+ * all committed entries in this log are older. */
 static void follower_drop_log(struct sh_raft *raft, const struct sh_raft_message *m)
 {
 	uint64_t term = sh_raft_term_at(raft, raft->last);

@@ -80,7 +80,7 @@ struct catalog_recovery {
 	struct ps_store *store;
 	struct sh_meta_log *log;
 	struct rt_errinfo *info;
-	uint64_t rows; /* number of entries that the store has as rows */
+	uint64_t rows; /* number of catalog entries that the store already has as metadata rows */
 	rt_err err;
 };
 
@@ -116,9 +116,10 @@ static bool catalog_rows_take_mark(void *arg, struct rt_bytes key, struct rt_byt
 	return true;
 }
 
-/* Turns all built-in examples off if a worker has begun to take over an example's type name (a
- * shard has a fence), and the shards need catalog entries that this node lacks. The worker may have
- * written under that name, and nothing tells which name it is. */
+/* Turns all built-in examples off if two things hold: some shard has a fence record, which shows
+ * that a worker has begun to take over an example's type name; and the shards' records need catalog
+ * entries that this node lacks. The worker may have written events under that name, and without
+ * those entries the name is unknown. */
 static rt_err catalog_rows_end_examples(
 	struct ps_store *store, const struct ac_registry *registry, struct rt_errinfo *info)
 {

@@ -19,9 +19,9 @@ RT_NODISCARD rt_err sh_catalog_rows_load(
  * the meta group. */
 void sh_catalog_rows_save(struct sh_region *region, const struct ac_registry *registry);
 
-/* Appends the catalog, from the stored rows and from the meta group's old log, to the new log of a
- * recovery. Also stores the missing rows, or after the next start a built-in example could serve a
- * type name that a worker has taken over. */
+/* Appends the catalog, from this node's metadata rows and from the meta group's old log, to the new
+ * log of a recovery. Also stores a metadata row for each catalog entry that has none. Otherwise,
+ * after the next start, a built-in example could serve a type name that a worker has taken over. */
 RT_NODISCARD rt_err sh_catalog_rows_records(
 	struct ps_store *store, struct sh_meta_log *log, struct rt_errinfo *info);
 

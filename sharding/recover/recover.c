@@ -29,8 +29,9 @@ struct group {
 	struct ps_store *store;
 	uint32_t number;
 	uint64_t last, term;
-	bool whole; /* by its own log, this node is a voter, and is not refetching lost entries */
-	bool alone; /* `whole`, and this node is the only voter */
+	/* This node's own log lists it as a voter, and it is not refetching lost entries. */
+	bool whole;
+	bool alone; /* `whole` is true, and this node is the only voter */
 	uint8_t hard_key[SH_KEY_BYTES], mark_key[SH_KEY_BYTES], hard[SH_HARD_BYTES];
 	uint8_t record[SH_CONTROL_BYTES];
 	struct rt_bytes mark; /* malloc'd */
@@ -48,7 +49,8 @@ struct recovery {
 	struct sh_runs_recovery runs;
 	struct rt_byte_list appended; /* owns the records encoded from runs.rows */
 	struct rt_bytes settings;
-	/* NULL unless a backup is being restored, which lacks nothing even if a log is empty. */
+	/* NULL unless a backup is being restored. In a restore, an empty log does not mean that
+	 * records were lost. */
 	const struct sh_restored *restored;
 	struct sh_meta_log kept; /* the meta group's new log */
 };
@@ -89,8 +91,8 @@ static rt_err recover_look(struct group *group, uint64_t node, struct rt_errinfo
 	const struct sh_raft *raft = sh_replica_raft(replica);
 	group->last = raft->last; /* 0 if removed, never stored here, or only partly installed */
 	group->term = raft->term + 1;
-	/* A replica on an old copy of the data has amnesia (raft.h) until a leader contacts it, but
-	 * its log still counts as complete. */
+	/* A replica that was started from an old copy of the data directory has amnesia (raft.h)
+	 * until a leader contacts it. A recovery still treats its log as complete. */
 	const bool is_filled = sh_raft_has_amnesia(raft) || sh_raft_is_whole(raft);
 	group->whole = raft->last > 0 && is_filled &&
 		       sh_members_votes(&sh_raft_members(raft)->members, node);
@@ -199,7 +201,8 @@ static void recover_begin_anew(struct recovery *recovery, struct group *group)
 	}
 }
 
-/* Appends the repaired rows of runs after the new Raft floor. The first leader commits them. */
+/* Appends the repaired rows of saga runs to the log, after the membership entry up to which the
+ * recovery compacts the Raft state. The first leader commits them. */
 static void recover_put_runs(struct recovery *recovery, const struct group *group)
 {
 	const struct rt_byte_list *rows = &recovery->runs.rows[group->number];
@@ -250,8 +253,9 @@ static rt_err recover_take_over(struct recovery *recovery, struct group *group, 
 	return err;
 }
 
-/* Returns the log to take the tokens and the audit log from: the later backup's, unless it is
- * unreadable or of a newer version, or else the store's own. */
+/* Returns the meta group's log from which the tokens and the audit log are taken. A restore prefers
+ * the log in the newest backup, so that tokens revoked since the restore point stay revoked. If
+ * that log is absent, unreadable or of a newer version, returns the store's own log. */
 static struct sh_meta_source recover_access_source(const struct recovery *recovery)
 {
 	char mismatch[SH_MISMATCH_BYTES] = "";
@@ -274,8 +278,8 @@ static rt_err keep_positions(struct recovery *recovery, struct rt_errinfo *info)
 {
 	uint32_t shards = recovery->group_count - 1;
 	struct sh_positions *positions = &recovery->positions;
-	/* Use half the deduplication window; the rest is for new commands ahead of the resent
-	 * ones. */
+	/* Count on only half the deduplication window: new commands that arrive before the process
+	 * managers resend theirs may use up the other half. */
 	*positions = (struct sh_positions){.last = recovery->last, .window = PS_DEDUPE_WINDOW / 2};
 	for (uint32_t i = 0; recovery->restored == NULL && i < shards; i++) {
 		positions->replicated = positions->replicated || !recovery->groups[i].alone;

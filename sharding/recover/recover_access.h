@@ -1,8 +1,9 @@
 /*
  * recover_access.h - copies the tokens, the audit log and the erasures into a recovered cluster.
  *
- * They are entities in the meta group's log, which a recovery starts afresh. Services must not need
- * new tokens on top of an outage, and a recovery must not be a way to erase who did what.
+ * They are entities in the meta group's log, which a recovery starts afresh. They are copied so
+ * that clients can keep using their tokens after the outage, and so that nobody can use a recovery
+ * to erase the record of who did what.
  *
  * Limits: only the newest SH_TRAIL_KEPT_BYTES of the audit log are kept, renumbered from 1.
  */

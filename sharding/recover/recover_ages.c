@@ -67,7 +67,8 @@ static rt_err ages_search_sweeps(
 		       : RT_OK;
 }
 
-/* The store knows only of the sweeps that it has indexed, so the rest of the log is searched. */
+/* The store's sweep status covers only the indexed records, so the log after the index watermark is
+ * searched for sweeps too. */
 rt_err sh_ages_last_sweep(
 	struct ps_store *store, const uint64_t *last, uint64_t *out_ms, struct rt_errinfo *info)
 {
@@ -113,8 +114,9 @@ rt_err sh_ages_remembered(struct ps_store *store, const uint64_t *last, uint64_t
 		}
 		forgotten_ms = its_ms > forgotten_ms ? its_ms : forgotten_ms;
 	}
-	/* A process manager's command is written after the event that caused it. So the commands
-	 * for events after forgotten_ms are still deduplicated. */
+	/* forgotten_ms is the newest time of any record outside its shard's deduplication window. A
+	 * process manager's command is written after the event that caused it. So the commands for
+	 * events after forgotten_ms are still deduplicated. */
 	for (uint32_t i = 0; i < shards; i++) {
 		out_offsets[i] = forgotten_ms > 0 ? last[i] : 0;
 		RT_TRY(ages_find(store, i, forgotten_ms, &out_offsets[i], info));

@@ -205,9 +205,10 @@ static bool positions_take_record(void *arg, uint64_t offset, struct rt_bytes by
 }
 
 /* ---- computing the new positions ---- */
-/* Clamps the positions to the ends of the logs, since new events will reuse the offsets of lost
- * ones. Lowers *whole_ms to the end time of each log that has lost events. A log of which nothing
- * survives has lost its entities too, so it is no reason to resend commands. */
+/* Clamps the process managers' positions to the ends of the logs, since new events will reuse the
+ * offsets of lost ones. Lowers *whole_ms, the time up to which all logs are complete, to the end
+ * time of each log that has lost events. An empty log does not lower it: its entities are lost too,
+ * so it is no reason to resend commands. */
 static rt_err positions_end_at_logs(struct ps_store *store, struct sh_positions *positions,
 	uint64_t *whole_ms, struct rt_errinfo *info)
 {
@@ -239,8 +240,9 @@ static void positions_go_back(
 	}
 }
 
-/* Moves the rewind time to after the last sweep. The sweep may have removed the stored responses to
- * the commands for earlier events, so a resent command would be refused or take effect twice. */
+/* Moves the time to which process managers are rewound to after the last sweep. The sweep may have
+ * removed the stored responses to the commands that they sent for earlier events, so a resent
+ * command would be refused or take effect twice. */
 static rt_err positions_stay_after_sweeps(
 	struct ps_store *store, struct reading *reading, uint64_t whole_ms, struct rt_errinfo *info)
 {
@@ -392,8 +394,9 @@ static struct rt_bytes pack_reached(
 	return packed;
 }
 
-/* Returns true if the event that the manager was told to skip lies after its position, and is still
- * in the log. If it is lost, a new event would get its offset and be skipped instead. */
+/* Returns true if the event that an operator told the process manager to skip lies after the
+ * manager's position, and is still in the log. The skip of a lost event must be dropped, because a
+ * new event would get its offset and be skipped instead. */
 static bool is_still_to_skip(const struct sh_positions *positions,
 	const struct sh_manager_position *position, struct rt_bytes payload)
 {
@@ -412,9 +415,9 @@ static struct ps_event_out positions_event(const char *manifest, struct rt_bytes
 		.manifest = rt_bytes_str(manifest), .version = 1, .payload = payload};
 }
 
-/* Copies the rows that say which events beyond its checkpoint the manager has finished into the new
- * log. Clamps each to the end of its shard's log, because new events will reuse the later
- * offsets. */
+/* Copies into the meta group's new log the rows that say which events the process manager has
+ * finished beyond its checkpoint. Clamps each row's offset to the end of its shard's log, because
+ * new events will reuse the later offsets. */
 static void positions_record_finished(const struct sh_positions *positions,
 	const struct sh_manager_position *position, struct sh_meta_log *log)
 {
@@ -460,8 +463,8 @@ void sh_positions_record(
 		events[count++] = positions_event(PARTED, pr_pack(&position->forks[i]->base));
 	}
 	events[count++] = positions_event(PARTED, now);
-	/* If the record has no room for an event that is to be skipped, the manager gets stuck at
-	 * that event again. */
+	/* Carry over the events that the process manager must skip. If a skip does not fit into the
+	 * record (PS_EVENTS_MAX), the process manager gets stuck at that event again. */
 	for (uint32_t i = 0; i < position->skips.count && count < PS_EVENTS_MAX; i++) {
 		if (is_still_to_skip(positions, position, position->skips.at[i])) {
 			events[count++] = positions_event(SKIPPED, position->skips.at[i]);

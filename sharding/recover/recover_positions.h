@@ -1,21 +1,23 @@
 /*
- * recover_positions.h - carries the positions of process managers (actors/system/progress.h) over
+ * recover_positions.h - preserves the positions of process managers (actors/system/progress.h) in
  * a recovery. They are stored in the meta group's log, which a recovery starts afresh.
  *
- * A position asserts that the commands for all earlier events were executed, in other shards. A
- * replica that lagged may lack those commands. So each manager is rewound to its position a few
- * seconds before the last recorded progress, or before the end of any log that is known to be
- * incomplete because a position lies beyond it. A command that is sent again is deduplicated if its
- * shard has it, and executed otherwise. A manager is never rewound further than shards remember
- * command ids, or past a sweep or an earlier recovery.
+ * A position asserts that the commands for all earlier events were executed, in other shards. If
+ * the recovered node's replica of such a shard lagged, it may lack those commands. So each manager
+ * is rewound to the position that it had a few seconds before the last recorded progress. If a
+ * position lies beyond the end of a log, that log is incomplete, and the seconds count back from
+ * the log's end. A command that is sent again is deduplicated if its shard has it, and executed
+ * otherwise. A manager is never rewound further than shards remember command ids, or past a sweep
+ * or an earlier recovery.
  *
- * A sole voter lacks nothing. Neither does a restored backup, since the restore lowers positions to
- * the commands that it contains. In these cases a position is only clamped to the end of its log.
- * The events that a manager has finished or skipped beyond its position (the tables "finished-KEY")
- * then stay finished too.
+ * A node that was the sole voter lacks no commands. Neither does a restored backup, since the
+ * restore lowers positions to match the commands that it contains. In these cases a position is
+ * only clamped to the end of its log. The events that a manager has finished or skipped beyond its
+ * position (the tables "finished-KEY") then stay finished too.
  *
  * A process manager with runs has its checkpoints in the shards, and needs no rewinding
- * (recover_runs.h). It still gets its fork point here.
+ * (recover_runs.h). Its fork point is still recorded here: the offsets after which the recovered
+ * logs continue with different records.
  *
  * Memory: the results are malloc'd, and sh_positions_done frees them.
  */
@@ -34,13 +36,16 @@ struct sh_manager_position {
 	struct rt_bytes pid;
 	uint32_t key;      /* see ac_process_key */
 	uint64_t *offsets; /* the position: one offset for each shard */
-	uint64_t *sure;    /* the position at the time to which the manager is rewound */
+	/* the checkpoint as it was at the time to which the manager is rewound */
+	uint64_t *sure;
 	struct rt_byte_list skips;
 	Troupe__Consumer__Finished **finished; /* by shard; NULL where there is no row */
 	Troupe__Process__Parted **forks;
 	uint32_t fork_count, fork_cap;
-	bool has_earlier;  /* a record has already been applied to `sure` */
-	bool is_fresh;     /* the manager is registered, and has only ever used runs */
+	bool has_earlier; /* a record has already been applied to `sure` */
+	/* True if the process manager is registered, and has never run without the feature `runs`,
+	 * nor in a worker that reads the feed itself. */
+	bool is_fresh;
 	bool has_progress; /* the manager has a checkpoint in its entity or in a shard */
 };
 
@@ -66,12 +71,14 @@ struct rt_bytes sh_positions_name(const struct sh_manager_position *position);
 /* Raises the process manager's position in the shard, and adds the manager if it is unknown. */
 void sh_positions_raise(
 	struct sh_positions *positions, const char *name, uint32_t shard, uint64_t offset);
-/* Pads a known process manager's list of earlier recoveries to `count`, with Parted events that say
- * that the logs forked at offset 0. */
+/* Makes the process manager with this key, if it is known, have at least `count` fork points
+ * (offsets at which an earlier recovery cut the logs). Each missing one is added as a Parted event
+ * with offset 0. */
 void sh_positions_assume_forks(struct sh_positions *positions, uint32_t key, uint32_t count);
 uint32_t sh_positions_forks_before(
 	const struct sh_manager_position *position, uint32_t shard, uint64_t offset);
-/* Returns the offset at which the previous recovery forked the shard's log, or 0. */
+/* Returns the offset at which the previous recovery made the shard's log diverge from the original
+ * cluster's log, or 0. */
 uint64_t sh_positions_last_fork(const struct sh_positions *positions, uint32_t shard);
 /* Returns true if `offset` lies past the end of the shard's log. Returns false if nothing of that
  * log survives. */

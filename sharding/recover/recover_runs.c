@@ -84,8 +84,8 @@ static void journal_put_row(struct repair *repair, const struct journal *journal
 	repair_put(repair, journal->trigger.shard, row, message);
 }
 
-/* Writes or clears the run's rows in their old layout: the last operations are in the head, and
- * each earlier one has its own row. */
+/* Writes or clears the run's rows, in the layout in which they were stored: the last operations are
+ * in the run's head row, and each earlier operation has a row of its own. */
 static void journal_write(struct repair *repair, const struct journal *journal)
 {
 	const bool clears = journal->queue == AC_RUN_QUEUE_NONE;
@@ -141,8 +141,8 @@ static rt_err journal_read_row(
 	return RT_OK;
 }
 
-/* Takes the run's operations from an earlier version of its Head row. The last version may lack
- * them if the run was skipped or cleared. */
+/* Takes the run's operations from an earlier version of its Head row, the main row that stores the
+ * run. The last version may lack the operations if the run was skipped or its row was cleared. */
 static rt_err journal_borrow_ops(struct repair *repair, struct journal *journal)
 {
 	Troupe__Rows__Head *head = journal->head, *earlier = NULL;
@@ -156,7 +156,8 @@ static rt_err journal_borrow_ops(struct repair *repair, struct journal *journal)
 	return RT_OK;
 }
 
-/* Reads the run's head and operations. Returns RT_E_NOTFOUND if an operation is missing. */
+/* Reads the run's main row (Head) and its operations. Returns RT_E_NOTFOUND if an operation is
+ * missing. */
 static rt_err journal_read(struct repair *repair, struct journal *journal, bool borrows)
 {
 	const struct sh_census_run *run = journal->run;
@@ -250,8 +251,8 @@ static bool journal_has_lost(
 	const uint64_t *lost_from = repair->census.shards[journal->trigger.shard].lost_from;
 	struct ac_op_targets targets;
 	if (!ac_op_lacks_outcome(op)) {
-		/* A wait that got no event is never lost: its offset is that of the row that
-		 * watched for the event. */
+		/* A wait that ended without an event has nothing to lose: its offset is that of its
+		 * stored watch, not of an event. */
 		return (ac_op_is_command(op) || op->outcome == TROUPE__RUNS__OUTCOME__OUTCOME_OK ||
 			       op->outcome == TROUPE__RUNS__OUTCOME__OUTCOME_DELETED) &&
 		       sh_positions_have_lost(positions, op->shard, op->offset);
@@ -271,8 +272,9 @@ static bool journal_has_lost(
 	return false;
 }
 
-/* Flags the run's lost operations, and reopens the run if there are any. A run that had ended
- * replays its function only if a lost operation's outcome was never recorded. */
+/* Flags the run's operations that the recovery has lost, and marks the run as unfinished if there
+ * are any. A run that had ended executes its function again only if a lost operation's outcome was
+ * never recorded. */
 static void journal_mark_lost(struct repair *repair, struct journal *journal)
 {
 	Troupe__Rows__Head *head = journal->head;
@@ -295,8 +297,9 @@ static void journal_mark_lost(struct repair *repair, struct journal *journal)
 	}
 }
 
-/* Restarts the run's waits that have lost their event, or the row that watches for it. They restart
- * from their first sequence number, since new events reuse the lost numbers. */
+/* Restarts those waits of the run for which the recovery has lost the awaited event, or the stored
+ * watch for it. Each searches again from the sequence number at which it first began, since new
+ * events reuse the lost numbers. */
 static void journal_rewind_waits(struct journal *journal)
 {
 	const struct sh_census_run *run = journal->run;
@@ -470,7 +473,8 @@ static void repair_take_command(
 	run->history = ac_job_command_history(record->command_id);
 }
 
-/* Without the meta group's log, only command ids show how many recoveries have forked the logs. */
+/* Learns from a process manager's command id how many recoveries came before it. If the meta
+ * group's log is lost, these ids are the only source of that count. */
 static void repair_count_forks(
 	void *arg, uint64_t offset, struct rt_bytes bytes, const struct ps_record *record)
 {

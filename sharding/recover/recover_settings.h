@@ -10,7 +10,8 @@
 
 #define SH_SETTINGS_KEY "settings"
 
-/* Sets *out to a malloc'd settings row, from the meta group's log or else the cluster table. */
+/* Sets *out to the cluster's settings, encoded as a malloc'd metadata row. Takes them from the meta
+ * group's log or else from the stored cluster table. */
 RT_NODISCARD rt_err sh_settings_find(
 	struct ps_store *store, struct rt_bytes *out, struct rt_errinfo *info);
 /* Applies the stored settings row, if any, to the options that still have their default values. */

@@ -38,9 +38,10 @@ static bool tables_is_untold(const struct rows *rows, const Troupe__Consumer__Re
 	return is;
 }
 
-/* Keeps a consumer's registration, except that of a process manager without a checkpoint: its start
- * position may be lost, and its worker sets that when it registers again. A recovery also unpauses
- * process managers. An entry without releases only says since when a module has waited. */
+/* Returns true if a consumer's registration is kept. That of a process manager without a checkpoint
+ * is not: its start position may be lost, and its worker sets that when it registers again. A
+ * recovery also unpauses process managers. An entry without releases is kept; it only records since
+ * when a module has waited for the feature `runs`. */
 static bool tables_keep_consumer(const struct rows *rows, Troupe__Consumer__Row *row)
 {
 	Troupe__Consumer__Registration *entry =

@@ -1,4 +1,5 @@
-/* recover_together.c - lists the parts of transactions whose cause lies past the end of its log. */
+/* recover_together.c - lists the transactions that a recovery keeps only in part: a record has
+ * survived, but the transaction's preceding record lies past the end of another shard's log. */
 #include "sharding/recover/recover_together.h"
 
 #include <stdio.h>

@@ -1,4 +1,5 @@
-/* run_census.c - follows the rows of runs, checkpoints and watches through the logs. */
+/* run_census.c - scans the logs during a recovery, to find the latest rows of process managers'
+ * runs, checkpoints and watches. */
 #include "sharding/recover/run_census.h"
 
 #include "persistence/key.h"
@@ -212,9 +213,9 @@ static void census_take_watch(
 
 /* ---- records ---- */
 
-/* For each other shard, notes the first record here that depends on a lost record there. A log of
- * which nothing survives does not count: it has lost its entities too, so no command is resent to
- * it. */
+/* For each other shard, notes the first record of this shard that depends on a lost record of that
+ * shard. A shard whose whole log is lost does not count: it has lost its entities too, so no
+ * command is resent to it. */
 static void census_take_causes(
 	const struct census_pass *pass, uint64_t offset, const struct ps_record *record)
 {

@@ -18,36 +18,47 @@
 struct sh_census_wait {
 	uint32_t op, round;
 	uint64_t after; /* the sequence number after which the wait began to look for its event */
-	/* The wait is pending, and relies on a Watch row (run_rows.h) with the number `round`. */
+	/* The wait is pending, and a Watch row (run_rows.h) must exist to wake it. Each watch of a
+	 * wait has a serial number, and the needed one has the number `round`. */
 	bool needs_watch;
 };
 
 struct sh_census_run {
 	struct rt_bytes key; /* see sh_census_find */
-	/* Where the logs have its last Head row (run_rows.h), and the last that lists operations. A
-	 * location is a ps_ticket: a record's offset, and a row's index in that record. */
+	/* `head` is the location of the run's last main row (Head, run_rows.h), and `journal` that
+	 * of its last Head row that lists operations. A location is a ps_ticket: a record's offset,
+	 * and a row's index in that record. */
 	uint64_t head, journal;
-	uint64_t *ops; /* locations of its operations' rows by index, or 0 */
+	/* By operation index: the location (as above) of the operation's row, or 0. */
+	uint64_t *ops;
 	uint32_t op_count, op_cap;
 	struct sh_census_wait *waits;
 	uint32_t wait_count, wait_cap;
-	uint32_t slots;   /* all numbers in the ids of its commands are below this value */
+	/* the run's command numbers, which are part of the command ids, are all below this value */
+	uint32_t slots;
 	uint64_t written; /* offset of the last record that set or cleared one of its rows */
 	bool has_ended, is_cleared;
-	bool is_swept; /* a sweep found the run cleared, and may have removed its last rows */
+	/* a sweep's record has cleared the run, and the sweep may have removed the run's last
+	 * rows */
+	bool is_swept;
 	/* Older workers do not record at which offsets a run's transactions and effects were
-	 * written. If the run has any, this is the earliest time at which a target shard's log
-	 * ends; otherwise 0. */
+	 * written. If the run has any, this is the earliest of the times at which the recovered
+	 * logs of their target shards end; later writes may be lost. Otherwise 0. */
 	uint64_t blind_ms;
-	bool is_doubtful; /* the run ended near or after blind_ms, so such writes may be lost */
+	/* the run ended near or after blind_ms, so its transactions or effects may be lost */
+	bool is_doubtful;
 	/* its entity, or a target of its operations, was erased after the restore point */
 	bool is_erased;
 
-	/* Set by the caller: the run's commands that survive although its record of them is lost
-	 * (Head.unjournaled), and the number of earlier recoveries in those commands' ids. */
+	/* Set by the caller. `unjournaled` lists the commands that survive in their targets' logs
+	 * although the run's stored operations for them are lost (Head.unjournaled). Each command
+	 * id encodes how many recoveries came before it; `history` is that number for these
+	 * commands. */
 	struct pr_buffer unjournaled;
 	uint32_t history;
-	bool is_torn; /* set by the caller: one of the run's transactions lost an earlier part */
+	/* Set by the caller: a transaction of the run is only partly in the surviving logs, because
+	 * an earlier part was lost. */
+	bool is_torn;
 };
 
 /* The state of one process manager in one shard. */
@@ -71,8 +82,8 @@ struct sh_census_watch {
 };
 
 struct sh_census_shard {
-	/* For each other shard: the offset of the first record here that depends on a lost record
-	 * there, or 0. NULL if no record here depends on a lost one. */
+	/* For each other shard: the offset of this shard's first record whose cause is a lost
+	 * record of that other shard, or 0. NULL if no record of this shard has a lost cause. */
 	uint64_t *lost_from;
 	uint64_t end_ms; /* time of the last command if the replica may lag; otherwise UINT64_MAX */
 	/* The offset ranges of the shard's sweeps. The first `ended` belong to completed sweeps. */
@@ -103,8 +114,9 @@ struct ac_process_step sh_census_trigger(const struct sh_census_run *run);
 /* Returns the process manager with this key in the shard, or NULL if it has no checkpoint there. */
 struct sh_census_partition *sh_census_partition(
 	const struct sh_census *census, uint32_t key, uint32_t shard);
-/* Returns true if a sweep found the row at this location (ps_ticket) replaced or deleted. A backup
- * or a replica may still have such a row, and lack the record that deleted it. */
+/* Returns true if a sweep has declared the row at this location (ps_ticket) obsolete, because a
+ * later record had replaced or deleted it. A backup or a replica may still have such a row, but
+ * lack that later record. */
 bool sh_census_is_swept(const struct sh_census *census, uint32_t shard, uint64_t ticket);
 /* Passes each decodable record of a shard to `visit`. Stops at corruption, and sets is_damaged. */
 typedef void sh_census_visit_fn(

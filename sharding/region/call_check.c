@@ -175,9 +175,10 @@ static bool check_together(const struct ac_registry *registry, struct ac_call *c
 	return true;
 }
 
-/* Returns true if the command must be rejected: either it compacts an entity of the meta group,
- * which only a sweep may do, or it logs an erasure while that feature is off, so that an older node
- * could not replay its events. A forwarding node has already checked the feature. */
+/* Returns true if the command must be rejected, for one of two reasons. It is the carry command
+ * that compacts an entity of the meta group, which only a sweep may send. Or it logs an erasure
+ * while the feature for removals is off, so that an older node could not replay its events; for a
+ * forwarded call, the first node has already checked that. */
 static bool check_is_for_sweeps(const struct ac_registry *registry, const struct ac_call *call)
 {
 	const struct pr_call *in = &call->in;

@@ -153,7 +153,8 @@ static bool calls_pass_transfer(const struct sh_group *group, const struct ac_ca
 		       sh_transfer_awaits_callers(group));
 }
 
-/* An older node forwards a call unchecked, so the leader checks the feature too. */
+/* Passes a call to its entity or service on the shard's leader. A node of an older version forwards
+ * calls without checking that the feature they need is on, so the leader checks that too. */
 static void calls_serve(struct sh_group *group, struct ac_call *call)
 {
 	struct sh_region *region = group->region;
@@ -210,7 +211,8 @@ static void calls_stuck(struct sh_group *group, struct ac_call *call)
 	sh_calls_answer(group->region, call);
 }
 
-/* Returns true if this node is about to serve the shard, or to learn to whom it transferred it. */
+/* Returns true if a forwarded call should wait here: this node is about to serve the shard, or is
+ * transferring its leadership and will soon learn the new leader. */
 static bool calls_may_wait(const struct sh_group *group)
 {
 	return group->serve.state == SH_PREPARING || group->transfer.to != 0 ||
@@ -247,10 +249,10 @@ void sh_calls_route(struct sh_region *region, struct ac_call *call)
 {
 	struct sh_group *group = sh_region_group(region, call->shard);
 	if (sh_region_is_dropped(region)) {
-		/* The shard has been stopped too, and fails the call with the reason for that. */
+		/* The region has stopped its shards, so the shard fails the call and says why. */
 		ac_shard_call(&group->shard, call);
 	} else if (calls_take_anywhere(group, call)) {
-		/* The call has been handled. */
+		/* calls_take_anywhere has handled the call. */
 	} else if (call->in.stale && sh_calls_is_read(call) && sh_group_is_member(group) &&
 		   group->serve.unreadable_why[0] == '\0' && ac_call_server(call) == AC_BY_ENTITY &&
 		   sh_serve_is_consistent(group)) {
@@ -351,5 +353,6 @@ void sh_calls_end(struct sh_region *region, const char *why)
 		sh_calls_wake(&region->groups[i]);
 	}
 	sh_forwards_end(region, why);
-	sh_calls_turn(region); /* host.failed is set, so each call fails. */
+	/* Dispatches the waiting calls; each fails, because host.failed is set. */
+	sh_calls_turn(region);
 }

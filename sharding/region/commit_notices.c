@@ -1,7 +1,7 @@
-/* commit_notices.c - batches the commit notices for followers that have feed readers
- * (sh_raft_set_listens). Sent in frames of their own, the notices would wake every follower twice
- * per batch of commands. So while commits come in quick succession, the notices are piggybacked on
- * the next append or acknowledgement for that node. */
+/* commit_notices.c - batches the messages that announce a new commit index to followers with feed
+ * readers (sh_raft_set_listens). Sent in frames of their own, these notices would wake every
+ * follower twice per batch of commands. So while commits come in quick succession, the notices are
+ * piggybacked on the next append or acknowledgement for that node. */
 #include "runtime/base/container.h"
 #include "sharding/region/region_core.h"
 

@@ -9,10 +9,13 @@
 #include "sharding/region/region_core.h"
 
 #define TICK_MAX_MS   250u
-#define OUTRUN_MS     2000u  /* a write counts as hung after this, if others have committed it */
-#define STUCK_MS      5000u  /* any other write counts as hung after this */
-#define HELD_MS       30000u /* the same, while the writer waits for the indexer or a checkpoint */
-#define BLOCKED_MS    2500u  /* a read counts as hung after this */
+/* a local write counts as hung after this, if the followers have committed its records */
+#define OUTRUN_MS     2000u
+/* A write that the followers have not committed counts as hung after this long. */
+#define STUCK_MS      5000u
+/* replaces STUCK_MS while the writer waits for the indexer or a checkpoint */
+#define HELD_MS       30000u
+#define BLOCKED_MS    2500u /* a read counts as hung after this */
 #define SLOWER_TIMES  4u
 #define SLOWER_MS     100u
 #define LOST_RACES    5u
@@ -75,8 +78,9 @@ void sh_disk_durable(struct sh_region *region, const void *round, uint64_t submi
 	if (round == disk->race.round) {
 		disk_end_race(region, now_ms);
 	}
-	/* A node with a sick disk leads no group, so it cannot time its writes against followers.
-	 * Use the limit from the last write that was too slow by that measure. */
+	/* A node with a sick disk leads no group, so it cannot compare its write times with its
+	 * followers'. Compare with limit_ms instead, the time limit that applied when a write was
+	 * last much slower than the followers'. */
 	if (disk->ailment == PS_WELL || disk->limit_ms == 0 ||
 		now_ms - submitted_ms <= disk->limit_ms) {
 		disk->slow_since_ms = 0;
@@ -142,8 +146,8 @@ void sh_disk_tick(struct sh_region *region, uint64_t now_ms)
 	disk->ailment = ps_health_ailment(region->host.store, now_ms);
 	disk->sick_ms =
 		before != PS_WELL && disk->ailment != PS_WELL ? disk->sick_ms + elapsed_ms : 0;
-	/* Wait before giving up leadership: if the peers are sick too, they notice within a tick,
-	 * and recover at slightly different times. */
+	/* Wait before giving up leadership, because the peers' disks may be sick too. The peers
+	 * notice that within a tick, and the disks recover at slightly different times. */
 	disk->gives_up =
 		region->count > 0 && ps_health_is_acute(region->host.store, now_ms) &&
 		disk->sick_ms >= TICK_MAX_MS + 2 * sh_replica_raft(region->groups[0].replica)

@@ -37,7 +37,8 @@ static bool forwards_grow(struct sh_region *region)
 		return false;
 	}
 	for (uint32_t i = forwards->cap; i < cap; i++) {
-		/* Start at random: responses to this node's previous process may arrive. */
+		/* Start each generation counter at random, so that late responses to this node's
+		 * previous process match no new call. */
 		uint64_t begin = rt_hash_mix(region->options.instance + i);
 		slots[i] = (struct sh_forward){.next_free = i + 1, .generation = (uint32_t)begin};
 	}
@@ -98,7 +99,8 @@ void sh_forwards_send(struct sh_group *group, struct ac_call *call, uint64_t nod
 	sh_calls_sweep_soon(region);
 }
 
-/* The frame with these calls was never sent, so no node has run them. */
+/* Handles a frame of forwarded calls that could not be sent to `node`. No node has run those calls,
+ * so they are queued to be routed again. */
 void sh_forwards_lost(struct sh_region *region, uint64_t node)
 {
 	for (uint32_t i = 0; i < region->forwards.cap; i++) {

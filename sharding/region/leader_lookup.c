@@ -10,9 +10,10 @@ bool sh_group_is_member(const struct sh_group *group)
 	       sh_members_find(&set->members, raft->settings.node) >= 0;
 }
 
-/* Returns true if this node's replica knows the leader better than another node that names a leader
- * for `term`. A removed member may believe in an old leader forever, so a newer term wins, as does
- * the same term if the replica knows no leader. */
+/* Returns true if this node's replica is a better source for the group's leader than another node
+ * that reports a leader for `term`. A removed member may believe in an old leader forever. So the
+ * other node's report wins if its term is newer, or if the terms are equal and the replica knows no
+ * leader. */
 static bool leader_is_heard(const struct sh_group *group, uint64_t term)
 {
 	const struct sh_raft *raft = sh_replica_raft(group->replica);
@@ -110,8 +111,9 @@ void sh_leader_redirected(struct sh_group *group, uint64_t from, uint64_t node, 
 }
 
 /* ---- for feeds ---- */
-/* Returns true if the offset was certainly never committed. Feed readers get only committed
- * offsets, so a node that certainly leads has all of them in its log. */
+/* Returns true if the offset was certainly never committed: this node is sure that it still leads,
+ * and so has every committed record, but its log ends before the offset. Feed readers get only
+ * committed offsets. */
 static bool leader_is_over(const struct sh_group *group, uint64_t offset)
 {
 	const struct sh_raft *raft = sh_replica_raft(group->replica);
@@ -123,7 +125,8 @@ static bool leader_is_over(const struct sh_group *group, uint64_t offset)
 void sh_region_locate(struct sh_region *region, struct sh_location *place)
 {
 	struct sh_group *group = sh_region_group(region, place->shard);
-	/* A node that was removed while it fetched the shard has a log that will never grow. */
+	/* Read locally only as a member: a replica removed during its fetch gets no more
+	 * records. */
 	place->here = place->here && sh_group_is_member(group);
 	place->node = sh_leader_target(group);
 	place->node = place->node == place->exclude ? 0 : place->node;

@@ -113,8 +113,8 @@ void sh_transfer_end(struct sh_group *group)
 	transfer_forget(group);
 }
 
-/* Starts a transfer if one is allowed now. If transfer_target is 0, no node is ready, and the
- * upkeep retries soon. */
+/* Starts a leadership transfer to the node transfer_target, if one is allowed now. 0 means that no
+ * node is ready; the region's periodic work (upkeep.c) then retries soon. */
 static void transfer_try(
 	struct sh_group *group, uint64_t transfer_target, bool at_once, uint64_t now_ms)
 {

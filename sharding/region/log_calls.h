@@ -20,8 +20,9 @@
 uint32_t sh_log_of(struct rt_bytes id, uint32_t shard_count);
 
 struct sh_group;
-/* Handles a query to a log. Returns false if this node cannot respond to it now; the caller then
- * still owns the call, and routes it to the leader. */
+/* Handles a query of the type "$log", which reads the group's log or asks for its end. Returns
+ * false if this node cannot respond now; the caller then still owns the call, and routes it to the
+ * leader. */
 bool sh_log_take(struct sh_group *group, struct ac_call *call);
 
 #endif

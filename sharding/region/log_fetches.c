@@ -1,8 +1,8 @@
 /*
  * log_fetches.c - reads records from the log, on a reader thread, for peers that lag.
  *
- * While the node serves commands, the reads are rate-limited (pace.h) and run one at a time. Pieces
- * of several shards at once would delay commands on every disk of their groups.
+ * While the node serves commands, the reads are rate-limited (pace.h) and run one at a time.
+ * Catching up several shards at once would delay commands on the disks of all their replicas.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -22,9 +22,10 @@ struct sh_fetch {
 	rt_err err;
 	struct rt_bytes *records;
 	uint32_t count, record_cap;
-	uint32_t pieces; /* how many pieces (pace.h) the job may read */
-	bool paid;       /* the rate limit was charged in advance for a full read */
-	uint8_t *block;  /* the records, concatenated */
+	/* how many pieces of SH_PIECE_RECORDS records the job may read; see pace.h */
+	uint32_t pieces;
+	bool paid;      /* the rate limit was charged in advance for a full read */
+	uint8_t *block; /* the records, concatenated */
 	size_t bytes, cap;
 };
 
@@ -52,7 +53,8 @@ static void fetch_work(struct ps_job *job, struct ps_store *store)
 		upto < read->upto ? upto : read->upto, fetch_one, fetch, NULL);
 	fetch->err = fetch->err == RT_OK ? err : fetch->err;
 	size_t at = 0;
-	for (uint32_t i = 0; i < fetch->count; i++) { /* `block` is no longer reallocated. */
+	/* Set the pointers only here, because the read may have reallocated `block`. */
+	for (uint32_t i = 0; i < fetch->count; i++) {
 		fetch->records[i].data = fetch->block + at;
 		at += fetch->records[i].size;
 	}
@@ -110,8 +112,8 @@ static bool fetches_may_begin(struct sh_region *region)
 	return fetches->busy == 0 && wait_ns == 0;
 }
 
-/* Charges the rate limit for the whole read in advance. The credit that commands earn during the
- * read (sh_pace_credit) then pays that debt off. */
+/* Charges the rate limit in advance with the read's maximum size. Commands that are written during
+ * the read add credit (sh_pace_credit), which pays that charge off. */
 static void fetch_pay(struct sh_region *region, struct sh_fetch *fetch)
 {
 	struct sh_replica_read *read = &fetch->read;

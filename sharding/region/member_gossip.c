@@ -34,7 +34,8 @@ static void gossip_remember(struct sh_gossip *gossip, uint64_t version, struct r
 	gossip->version = version;
 }
 
-/* Returns the table if it is the newest so far, else NULL. The caller frees it. */
+/* Unpacks a cluster table and, if its version is the highest so far, keeps it for gossiping and
+ * returns it. The caller frees it. Returns NULL for any other table. */
 static Troupe__Cluster__ClusterTable *gossip_take(struct sh_gossip *gossip, struct rt_bytes packed)
 {
 	Troupe__Cluster__ClusterTable *table =

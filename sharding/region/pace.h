@@ -19,30 +19,35 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* Base rate of catch-up reads in bytes per second, on top of what commands write. */
+/* If one catch-up read of the log (a piece) finishes within this many ms, the node has spare
+ * capacity. */
 #define SH_PACE_BYTES   (5u * 1024u * 1024u)
-/* A piece that is read within this many ms shows spare capacity. */
+/* If a piece (one catch-up read of a log) takes at most this many ms, the node has spare
+ * capacity. */
 #define SH_PACE_QUICK   2u
-#define SH_PACE_SPARE   (63u * 256u) /* upper limit of sh_pace.spare */
-/* A write batch with this many records shows that commands are queueing. Such batches lower
- * sh_pace.spare to about SH_PACE_LOADED. */
+#define SH_PACE_SPARE   (63u * 256u) /* upper limit of sh_pace.spare: 63 times the base rate */
+/* A write batch with this many records shows that commands are queueing. Such batches lower the
+ * extra rate for replicas' catch-up reads (sh_pace.spare) to about SH_PACE_LOADED. */
 #define SH_PACE_QUEUE   64u
 #define SH_PACE_LOADED  (4u * 256u)
-/* Bytes charged for each record, in addition to its size. */
+/* Bytes that the rate limit counts for each record, in addition to the record's size. */
 #define SH_PACE_RECORD  512u
-#define SH_PACE_PIECES  16u /* maximum number of pieces in one read */
-/* Burst allowance: how much unused time a late read may make up for. */
+/* a read for a lagging peer is at most this many times the normal size (one piece) */
+#define SH_PACE_PIECES  16u
+/* Burst allowance: the rate limit saves up at most this much unused time for later reads. */
 #define SH_PACE_LATE_NS UINT64_C(100000000)
 /* The node counts as busy for this long after a command. */
 #define SH_PACE_BUSY_NS UINT64_C(1000000000)
-/* Longest wait before asking again, since commands add credit meanwhile. */
+/* Longest wait before a delayed read checks the rate limit again, because commands that write
+ * meanwhile raise the limit. */
 #define SH_PACE_WAIT_NS UINT64_C(10000000)
 
 struct sh_pace {
-	/* The time at which the rate limit has paid off all reads so far. */
+	/* The time by which the allowed rate will have covered the cost of all reads so far. */
 	_Atomic uint64_t paid_ns;
-	_Atomic uint64_t busy_ns; /* when commands last wrote; 0 if they never did */
-	_Atomic uint32_t spare;   /* extra rate, in 256ths of SH_PACE_BYTES */
+	_Atomic uint64_t busy_ns; /* when a command last wrote a record; 0 if none has */
+	/* read rate that is allowed on top of SH_PACE_BYTES per second, in 256ths of that rate */
+	_Atomic uint32_t spare;
 };
 
 static inline uint64_t sh_pace_cost_ns(const struct sh_pace *pace, uint32_t records, size_t bytes)
@@ -52,8 +57,9 @@ static inline uint64_t sh_pace_cost_ns(const struct sh_pace *pace, uint32_t reco
 	return cost * UINT64_C(1000000000) / SH_PACE_BYTES * 256u / (256u + spare);
 }
 
-/* Adapts the extra rate to the latency of a read: raises it after a quick read, and cuts it after a
- * slow read. Concurrent updates from other threads may be lost. */
+/* Adapts `spare`, the read rate allowed on top of SH_PACE_BYTES, to the latency of a read: raises
+ * it after a quick read, and lowers it after a slow one. Concurrent updates from other threads may
+ * be lost. */
 static inline void sh_pace_observe(struct sh_pace *pace, uint64_t took_ms)
 {
 	uint32_t spare = atomic_load_explicit(&pace->spare, memory_order_relaxed);
@@ -78,8 +84,9 @@ static inline void sh_pace_refund(
 		&pace->paid_ns, &was, next, memory_order_relaxed, memory_order_relaxed));
 }
 
-/* Records that commands wrote this many records and bytes: marks the node as busy, and allows nine
- * eighths of that amount to be read for lagging peers. */
+/* Records that commands wrote this many records and bytes. Marks the node as busy, and adds 9/8 of
+ * that amount to the budget for reading the log for lagging peers, so that they can catch up faster
+ * than the log grows. */
 static inline void sh_pace_credit(
 	struct sh_pace *pace, uint64_t now_ns, uint32_t records, size_t bytes)
 {
@@ -109,9 +116,10 @@ static inline uint64_t sh_pace_wait_ns(struct sh_pace *pace, uint64_t now_ns)
 	return paid_ns - now_ns < SH_PACE_WAIT_NS ? paid_ns - now_ns : SH_PACE_WAIT_NS;
 }
 
-/* Returns the size of the next read, in pieces of SH_PIECE_RECORDS, after a read of `pieces`.
- * Doubles the size if commands wrote enough during the read to pay for it, because a peer would
- * never catch up with such reads. Otherwise lowers the size by one. */
+/* Returns the size of the next read, in pieces of SH_PIECE_RECORDS, after a read of `pieces`. If
+ * the rate limit, which grows with what commands write, already allows another read, the reads are
+ * too small for the peer to catch up, and the size doubles. Otherwise, or on an idle node, the size
+ * falls by one. */
 static inline uint32_t sh_pace_pieces(struct sh_pace *pace, uint64_t now_ns, uint32_t pieces)
 {
 	if (sh_pace_is_idle(pace, now_ns) || sh_pace_wait_ns(pace, now_ns) > 0) {

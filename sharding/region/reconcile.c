@@ -60,12 +60,13 @@ static void reconcile_change(struct sh_group *group, const struct sh_members *ne
 {
 	uint64_t index = 0;
 	if (group->shard.entry_count > 0) {
-		/* Records that are not proposed yet already have the next offsets, so the change
-		 * must wait. */
+		/* Records that are not yet proposed to Raft have been assigned the next offsets.
+		 * The membership change needs an offset too, so it must wait. */
 		return;
 	}
-	/* Reserve the offset first. A smaller quorum may commit records or confirm reads at once,
-	 * and a transaction may then append a record before the proposal returns. */
+	/* Reserve the offset before proposing. If the change shrinks the quorum, records may commit
+	 * and reads be confirmed during the call below, and a transaction may then append a record
+	 * before that call returns. */
 	const uint64_t offset = ++group->shard.tail;
 	rt_err err = sh_replica_propose_members(group->replica, next, &index);
 	if (err == RT_OK) {
@@ -136,9 +137,10 @@ static bool reconcile_is_unfit(const struct sh_group *group)
 			       region->transfers.done == NULL && sh_transfer_is_possible(group)));
 }
 
-/* Returns true if this node, after losing data (refill.h), has got back all that it should have of
- * the group. Even if its replica is empty and the target placement omits it, the node may still be
- * a member. Only the leader's messages show that, so the leader must be reachable. */
+/* Returns true if this node, after losing data (refill.h), has got back all records that it should
+ * have of the group. The node may still be a member even if its replica is empty and the
+ * coordinator's target placement omits it. It would learn that only from the leader's messages, so
+ * in that case the result is true only while the leader is reachable. */
 static bool reconcile_is_filled(const struct sh_group *group, uint64_t now_ms)
 {
 	const struct sh_region *region = group->region;

@@ -33,7 +33,8 @@ void sh_region_check(struct sh_group *group, rt_err err)
 	}
 }
 
-/* The order matters: transfers and routed calls produce records, which produce messages. */
+/* The order matters: leadership transfers and routed calls append records, and submitting those
+ * records produces messages to other nodes. */
 static void region_serve(struct sh_region *region)
 {
 	sh_disk_turn(region);
@@ -77,7 +78,9 @@ static void region_end_turn(struct rt_thread *thread, void *arg)
 }
 
 /* ---- life cycle ---- */
-/* Minimum number of terms to skip (sh_raft_settings.leap); more than an election uses. */
+/* The minimum number of Raft terms that a restarted node skips (sh_raft_settings.leap), so that on
+ * an old copy of its data it reuses no forgotten term. It is more terms than an election uses
+ * up. */
 #define LEAP_MIN 16u
 
 static rt_err region_open_group(struct sh_region *region, uint32_t shard, struct rt_errinfo *info)
@@ -229,7 +232,8 @@ static void region_started_one(struct sh_region *region)
 {
 	if (--region->starting == 0) {
 		region_goes_on(region, SH_RUNNING);
-		sh_warmup_next(region); /* for the groups that began to serve during startup */
+		/* Load the command ids of the groups that began to serve during startup. */
+		sh_warmup_next(region);
 		region->started(region->started_arg);
 	}
 }

@@ -46,14 +46,17 @@ struct sh_region_options {
 	/* The committed offset of each group of the node; the region writes those of its own
 	 * groups. */
 	_Atomic uint64_t *committed;
-	/* For each group of the node, an offset from which all committed records have the same term
-	 * (history.h). The region writes those of its own groups. */
+	/* For each Raft group on this node, an offset from which all committed records have the
+	 * same term (history.h). The array is shared: each region writes only the entries of its
+	 * own groups. */
 	_Atomic uint64_t *since;
 	/* Counts the calls in flight on the node, forwarded calls included. */
 	_Atomic uint64_t *calls;
 	/* The node's rate limit for log reads on behalf of lagging peers. */
 	struct sh_pace *pace;
-	struct sh_divergence *divergences; /* one for each group of the node; may be NULL */
+	/* For each group of the node, the state that guards its committed records against a leader
+	 * with a diverged log (divergence.h). May be NULL. */
+	struct sh_divergence *divergences;
 	struct sh_tails *tails;         /* the node's cache of newly committed records, for feeds */
 	struct ac_processes *processes; /* the process managers of this thread; may be NULL */
 	struct ac_runs *runs;           /* drives the runs of this thread; may be NULL */
@@ -79,7 +82,7 @@ struct sh_region_options {
 	void (*addresses)(void *arg, const char **rpc, const char **peer);
 
 	/* ---- callbacks, which run on the region's thread ---- */
-	/* Reports that a write to the store failed. Called at most once per region. */
+	/* Reports that records were committed during this iteration of the event loop. */
 	void (*failed)(void *arg, rt_err err);
 	/* Reports that records were committed during this loop turn. */
 	void (*progressed)(void *arg);
@@ -98,14 +101,15 @@ struct sh_region_options {
 	 * call. Only the region of thread 0 calls them. */
 	void (*table)(void *arg, const Troupe__Cluster__ClusterState *state);
 	void (*members)(void *arg, const Troupe__Cluster__ClusterState *state);
-	/* Submits the call of a schedule, which may address any entity. The call's `done` runs
-	 * once, on any thread. */
+	/* Submits the command of a schedule that has fired. Its entity may be in any shard. The
+	 * call's `done` runs once, on any thread. */
 	void (*submit)(void *arg, struct ac_call *call);
 	/* Refreshes this node's copy of the catalog of workers' types. `done` runs once, on any
-	 * thread; sure is false if the catalog could not be read. NULL if workers cannot declare
-	 * types. */
+	 * thread; `sure` is false if the catalog could not be read. The callback is NULL if workers
+	 * cannot declare types. */
 	void (*catalog)(void *arg, void (*done)(void *arg, bool sure), void *done_arg);
-	/* An ac_retire_snapshots (actors/checks/state_checks.h); NULL disables state checks. */
+	/* Invalidates the type's snapshots, as ac_retire_snapshots in actors/checks/state_checks.h
+	 * describes. NULL disables the checks that compare snapshots with replays. */
 	void (*retire)(void *arg, const struct ac_type *type, uint32_t count);
 	void *arg;
 };
@@ -141,12 +145,13 @@ uint32_t sh_region_shard_of(struct rt_bytes type, struct rt_bytes id, uint32_t s
 struct sh_location {
 	uint32_t shard; /* in: a shard that this thread owns */
 	uint64_t offset;
-	/* This node has a prefix of the log that is still growing, so only the leader can know
-	 * more. */
+	/* True if this node's own replica is still growing towards the offset, so that only the
+	 * leader is worth asking. */
 	bool here;
 	uint64_t exclude; /* in: a node to avoid because its last read failed, or 0 */
 	uint64_t node;    /* out: the node to read from; 0 if none is known and reachable */
-	/* Out: this node is the leader, and no log of the group ever reached the offset. */
+	/* Out: true if this node is the leader, and `offset` is beyond the end of any log that the
+	 * group's replicas have ever had. */
 	bool past_end;
 };
 void sh_region_locate(struct sh_region *region, struct sh_location *place);
@@ -170,7 +175,7 @@ void sh_region_put_meta(struct sh_region *region, struct rt_bytes key, struct rt
 /* Reads the newest cluster table from the store; blocks. Returns NULL if there is no readable table
  * with a state. The caller frees the table with protobuf-c. */
 Troupe__Cluster__ClusterTable *sh_region_stored_table(struct ps_store *store);
-/* Returns true if that table lists several nodes that have not left; blocks. */
+/* Returns true if the stored cluster table lists several nodes that have not left; blocks. */
 bool sh_region_stored_has_peers(struct ps_store *store);
 
 /* Stops serving: fails all waiting calls with the reason `why`, and starts no more reads or

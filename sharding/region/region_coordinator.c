@@ -115,7 +115,9 @@ static void region_coord_push(void *arg, uint64_t node, struct rt_bytes table)
 	const struct sh_wire *wire = region->options.wire;
 	uint8_t *bytes = malloc(table.size + 1);
 	if (bytes == NULL) {
-		return; /* The node will report an old version, and then get the table again. */
+		/* The node's next report shows that its cluster table is old, so the table is sent
+		 * again. */
+		return;
 	}
 	bytes[0] = SH_FRAME_TABLE;
 	memcpy(bytes + 1, table.data, table.size);

@@ -29,7 +29,8 @@
 #define SH_UP_MAX       64u
 #define SH_UNREAD_CHARS 192u
 #define SH_BUSY_MS      50u /* retry_after_ms of the responses BUSY and UNAVAILABLE */
-/* A redirect, only between nodes: the call was not run, and out.node leads in term out.seq. */
+/* A response code for a redirect, used only between nodes. The call was not run; out.node is the
+ * shard's leader, and out.seq is that leader's Raft term. */
 #define SH_CODE_MOVED   64u
 
 struct sh_group;
@@ -38,16 +39,18 @@ struct sh_forward;
 
 /* ---- unknown_types.c: calls for a type that is not known here yet ---- */
 struct sh_unknown_types {
-	/* Calls that arrived before the catalog read in flight, and calls that arrived since. */
+	/* `asked` has the calls that arrived before the current read of the catalog began, and
+	 * `next` those that arrived since. */
 	struct ac_calls asked, next;
-	/* Number of published types when the waiting calls were last checked. */
+	/* How many aggregate types the registry had published when the waiting calls were last
+	 * checked. */
 	uint32_t published;
 	bool asking;
 	bool sure; /* the catalog read succeeded; set before `post` is sent */
 	struct rt_post post;
 };
-/* Admits a call to the region. Routes it at once if its type is known, otherwise after a read of
- * the catalog. */
+/* Admits a call to the region. Routes the call at once if this node knows its aggregate type, and
+ * otherwise after a read of the catalog. */
 void sh_unknown_types_admit(struct sh_region *region, struct ac_call *call);
 /* Checks the response to a forwarded call. If this node knows the worker-declared type, NOT_FOUND
  * becomes UNAVAILABLE, since the other node must run an older version of Troupe. */
@@ -55,15 +58,15 @@ void sh_unknown_types_answered(const struct sh_region *region, struct ac_call *c
 
 /* ---- calls.c: routing of calls ---- */
 struct sh_calls {
-	struct ac_calls again; /* calls to route again at the end of the turn */
+	struct ac_calls again; /* calls to route again at the end of the loop iteration */
 	uint32_t held_count;   /* held calls in all groups */
 	struct rt_timer sweep;
 	bool sweeping;
 };
 void sh_calls_open(struct sh_calls *calls);
-/* Passes a call to its entity, forwards it to the leader, or holds it. */
+/* Queues a call to be routed again at the end of this iteration of the thread's event loop. */
 void sh_calls_route(struct sh_region *region, struct ac_call *call);
-/* Queues a call to be routed again at the end of the turn. */
+/* Queues a call to be routed again at the end of this iteration of the thread's event loop. */
 void sh_calls_again(struct sh_region *region, struct ac_call *call);
 void sh_calls_turn(struct sh_region *region);
 /* Holds a call until the group has a known leader, for at most 5 s. */
@@ -85,7 +88,7 @@ struct sh_forwards {
 	uint64_t flushes; /* number of times that outgoing frames were flushed */
 };
 void sh_forwards_send(struct sh_group *group, struct ac_call *call, uint64_t node);
-/* Records that this turn's frames were sent. */
+/* Records that the outgoing frames of this loop iteration were sent. */
 static inline void sh_forwards_flushed(struct sh_forwards *forwards)
 {
 	forwards->flushes++;
@@ -108,8 +111,11 @@ void sh_remote_frame(struct sh_region *region, uint64_t from, struct rt_bytes ba
 
 /* ---- leader_lookup.c: which node leads a group ---- */
 struct sh_leader {
-	uint64_t node; /* the reported leader, or 0; a member asks its own replica instead */
-	/* Term as reported by other nodes; never newer than the term in which `node` led. */
+	/* The leader that other nodes have reported, or 0. A node that is a member of the group
+	 * gets the leader from its own replica instead. */
+	uint64_t node;
+	/* The Raft term that other nodes have reported for this leader. It is never newer than the
+	 * term in which `node` led. */
 	uint64_t term;
 	uint32_t guess; /* index of the replica to try next while no leader is known */
 };
@@ -139,18 +145,21 @@ void sh_region_readable(void *arg, void *ticket, rt_err err, uint64_t index);
 
 /* ---- write_rounds.c: what the groups write in one turn ---- */
 struct sh_rounds {
-	/* The writes in this turn's round, host.round; NULL if nothing was written. */
+	/* The writes in host.round, which collects the records of this loop iteration; NULL if
+	 * nothing was written. */
 	struct sh_round_writes *open;
 	struct sh_round_writes *kept; /* free list for reuse */
 	uint32_t kept_count;
 	struct rt_bytes *views; /* records being proposed */
 	uint32_t view_cap;
-	uint32_t records; /* proposed in this turn */
+	uint32_t records; /* records proposed in this iteration of the thread's loop */
 	size_t bytes;
 };
-/* Returns this turn's round, and records that the group writes to it. */
+/* Returns the write batch (round) of this event loop iteration, and records that the group writes
+ * to it. */
 struct ps_round *sh_rounds_join(struct sh_group *group);
-/* Proposes what entities wrote in this turn, and gives the round to the writer. */
+/* Proposes to Raft the records that entities wrote in this loop iteration, and gives the round to
+ * the journal's writer. */
 void sh_rounds_submit(struct sh_region *region);
 /* Discards the open round's records, whose callers have already been told of the failure. */
 void sh_rounds_discard(struct sh_region *region);
@@ -162,13 +171,19 @@ extern const struct sh_replica_port sh_region_port;
 /* ---- commit_notices.c: commit notices for followers with feed readers ---- */
 struct sh_notices {
 	struct rt_timer timer;
-	uint64_t busy_until_ms; /* until then, a commit notice waits to share another frame */
-	bool lone;              /* this turn's commit notices are sent at once */
+	/* Until this time, a commit notice (a new commit index for a follower) is delayed, so that
+	 * it can share a frame with another message. */
+	uint64_t busy_until_ms;
+	/* true if commit notices are sent at once in this loop iteration, not held to share a
+	 * frame */
+	bool lone;
 };
 void sh_notices_open(struct sh_notices *notices);
-/* Like sh_outgoing_alloc, for a commit notice, which may be delayed to share a frame. */
+/* Like sh_outgoing_alloc, for a message that tells a follower the new commit index. The message may
+ * be delayed to share a frame with other messages. */
 uint8_t *sh_notices_alloc(struct sh_region *region, uint64_t node, size_t size);
-/* Sets the timer for delayed notices, after the turn's frames were sent. */
+/* Sets the timer for delayed commit notices. Runs in each iteration of the thread's loop, after
+ * that iteration's frames were sent. */
 void sh_notices_turn(struct sh_region *region);
 
 /* ---- serve.c: from committed records to a group that serves ---- */
@@ -189,7 +204,8 @@ struct sh_serve {
 	/* The term in which this node campaigned because of a leadership transfer. */
 	uint64_t transfer_term;
 	uint32_t dedupe_epoch; /* incremented whenever the stored command ids must be reloaded */
-	uint32_t catch_epoch;  /* dedupe_epoch when `catchup` began to read */
+	/* the value of dedupe_epoch when `catchup` began to read records for the indexer */
+	uint32_t catch_epoch;
 	/* Why this node cannot decode all of the log, which a newer node wrote; empty if it can.
 	 * While it is set, the node keeps its copy, does not serve the shard, and gives leadership
 	 * away. */
@@ -200,7 +216,8 @@ void sh_serve_open(struct sh_group *group);
 /* Updates the replica's flag that tells the leader whether this node could take over and serve at
  * once. */
 void sh_serve_set_behind(struct sh_group *group);
-void sh_serve_set_all_behind(struct sh_region *region); /* the same for each group */
+/* calls sh_serve_set_behind for each group of the region */
+void sh_serve_set_all_behind(struct sh_region *region);
 static inline void sh_serve_note_transfer(struct sh_serve *serve, uint64_t term)
 {
 	serve->transfer_term = term;
@@ -226,7 +243,7 @@ void sh_serve_cannot_read(struct sh_group *group, const char *why);
 bool sh_serve_is_consistent(const struct sh_group *group);
 /* Acts on the sweeps that the store has applied since the last call. */
 void sh_serve_tick(struct sh_region *region);
-/* Notifies the feed of new commits, at the end of each turn. */
+/* Notifies the feed of new commits, at the end of each loop iteration. */
 void sh_serve_turn(struct sh_region *region);
 
 /* ---- shard_secret.c: the secret from which commands derive their `random` ---- */
@@ -234,9 +251,13 @@ struct sh_secret {
 	struct ps_job job;
 	uint32_t shard;
 	bool searching, postponed;
-	uint64_t term, upto; /* the term of the last search, and the last offset that it covered */
-	uint64_t until_ms;   /* when this term stops retrying after a failed read, or 0 */
-	/* These belong to the job during a search. */
+	/* the Raft term in which the log was last searched for the secret, and the last offset
+	 * searched */
+	uint64_t term, upto;
+	/* After a failed read of the log: the time until which the search is retried in this Raft
+	 * term. 0 if no read has failed. */
+	uint64_t until_ms;
+	/* While the log is being searched, only `job` may use the fields below. */
 	bool found;
 	rt_err err; /* of a read that failed */
 	uint64_t words[2];
@@ -244,7 +265,8 @@ struct sh_secret {
 /* Returns true if a group that is about to serve has the secret that seeds its commands' `random`
  * (shard_secret.c). Otherwise the log is searched, and sh_serve_prepare is called afterwards. */
 bool sh_secret_is_ready(struct sh_group *group);
-/* Retries the searches that were postponed: the readers' queue was full, or a read failed. */
+/* Retries the searches of the log for a shard's secret that were postponed, because the readers'
+ * queue was full or a read failed. */
 void sh_secret_tick(struct sh_region *region);
 
 /* ---- region_time.c: the clocks of other nodes, and timers ---- */
@@ -262,7 +284,8 @@ void sh_time_tick(struct sh_region *region); /* called once a second */
 struct sh_warmup {
 	uint32_t next; /* index of the next group to load */
 	bool busy;
-	bool told; /* peers have been told that the warm-up is running (sh_serve_set_behind) */
+	/* peers have been told that this node is still loading command ids (sh_serve_set_behind) */
+	bool told;
 };
 void sh_warmup_next(struct sh_region *region);
 static inline void sh_warmup_restart(struct sh_warmup *warmup)
@@ -272,14 +295,15 @@ static inline void sh_warmup_restart(struct sh_warmup *warmup)
 
 /* ---- snapshots.c: snapshots of entities for nodes that may lead next ---- */
 /* Sends an entity's new snapshot to the target of a leadership transfer in progress. Without a
- * transfer, sends every second snapshot to all members. host is the region's. */
+ * transfer, sends only every other snapshot, to all members of the shard's Raft group. `host` must
+ * be the region's ac_host. */
 void sh_snapshots_send(struct ac_host *host, struct ac_shard *shard, struct rt_bytes pid,
 	const struct ps_snapshot *snapshot);
 void sh_snapshots_frame(struct sh_region *region, struct rt_bytes body);
 /* Stores the received snapshots whose records are now committed. */
 void sh_snapshots_committed(struct sh_group *group);
-/* Returns the entity's snapshot that came with a leadership transfer, or NULL. host is the
- * region's. */
+/* Returns the entity's snapshot that the previous leader sent during a leadership transfer, or
+ * NULL. `host` must be the `host` field of a region. */
 const struct ps_snapshot *sh_snapshots_known(
 	struct ac_host *host, const struct ac_shard *shard, struct rt_bytes pid);
 /* Frees the transferred snapshots that no entity has used in time. */
@@ -288,7 +312,8 @@ void sh_snapshots_drop(struct sh_group *group);
 
 /* ---- leader_transfer.c: leadership transfers ---- */
 struct sh_transfer {
-	uint64_t to;       /* the transfer target, asked once the shard is idle; 0 if none */
+	/* node that is asked to take over leadership once the shard is idle; 0 if none */
+	uint64_t to;
 	uint64_t until_ms; /* deadline of the current or last transfer */
 	bool asked;        /* sh_replica_transfer has been called */
 	/* Before this time, no transfer starts merely to reach the preferred leader. */
@@ -315,14 +340,16 @@ void sh_transfer_away(struct sh_group *group, uint64_t now_ms);
  * group (`stays` is false), any node that could serve at once will do. */
 void sh_transfer_prefer(struct sh_group *group, const Troupe__Cluster__Placement *target,
 	bool stays, uint64_t now_ms);
-/* Postpones transfers of a group that has just begun to serve here. */
+/* Postpones leadership transfers of a group that this node has just begun to serve as leader. */
 void sh_transfer_hold_off(struct sh_group *group);
-/* Returns true while a transfer waits for the transactions that began in the group. Until then the
- * group goes on serving the steps of transactions. */
+/* Returns true while a leadership transfer waits for the transactions that began in the group to
+ * respond to their callers. Until then the group still serves the parts of transactions. */
 bool sh_transfer_awaits_callers(const struct sh_group *group);
-/* Ends the group's transfer, because the group is no longer served here. */
+/* Advances or abandons the leadership transfers in progress. Runs at the end of each iteration of
+ * the thread's loop. */
 void sh_transfer_end(struct sh_group *group);
-/* Advances or abandons the transfers in progress, at the end of each turn. */
+/* Advances or abandons the leadership transfers in progress, at the end of each iteration of the
+ * thread's loop. */
 void sh_transfers_turn(struct sh_region *region, uint64_t now_ms);
 
 /* ---- reconcile.c: the members of groups that this node leads ---- */
@@ -350,20 +377,23 @@ struct sh_timeouts {
 	struct sh_group *changed;
 };
 void sh_timeouts_open(struct sh_timeouts *timeouts);
-/* Ticks the replicas if the timer has fired. Runs after the turn's posted tasks. */
+/* Ticks the replicas if the timer has fired. Runs in each iteration of the thread's loop, after the
+ * tasks that were posted to the thread. */
 void sh_timeouts_run(struct sh_region *region);
-/* Sets the timer earlier if a replica's timeout has moved earlier in this turn. */
+/* Sets the timer earlier if a replica's timeout has moved earlier in this iteration of the thread's
+ * loop. */
 void sh_timeouts_set(struct sh_region *region);
 
 /* ---- log_fetches.c: records for peers that are behind ---- */
 struct sh_fetches {
 	STAILQ_HEAD(, sh_fetch) waiting; /* reads that wait for the rate limit */
 	uint32_t busy;
-	uint32_t pieces; /* size of the next read that may exceed one piece (pace.h), in pieces */
+	/* size of the next large read, as a multiple of a normal read (a piece, pace.h) */
+	uint32_t pieces;
 	struct rt_timer timer;
 };
 void sh_fetches_open(struct sh_fetches *fetches);
-/* Discards the reads that have not started. */
+/* Discards the log reads for lagging peers that still wait for the rate limit. */
 void sh_fetches_stop(struct sh_region *region);
 rt_err sh_fetches_add(void *arg, const struct sh_replica_read *read); /* arg: the group */
 
@@ -382,13 +412,14 @@ struct sh_upkeep {
 	struct rt_timer slow;  /* checks disk space and idle entities */
 	struct rt_timer timer; /* erases removed logs, changes members, sends reports */
 	bool wanted;           /* some work needs `timer` to fire soon */
-	bool soon;             /* the timer is set to the short interval */
+	bool soon;             /* `timer` is set to the short interval, SOON_MS */
 	/* When `timer` is due, or 0 if it is not set; any thread may read it. */
 	_Atomic uint64_t due_ms;
 };
 void sh_upkeep_open(struct sh_upkeep *upkeep);
 void sh_upkeep_start(struct sh_region *region);
-void sh_upkeep_turn(struct sh_region *region); /* called at the end of each turn */
+/* Called at the end of each iteration of the thread's loop. */
+void sh_upkeep_turn(struct sh_region *region);
 void sh_upkeep_stop(struct sh_region *region);
 
 /* ---- disk_space.c: a disk that is nearly full ---- */
@@ -408,28 +439,35 @@ struct sh_disk_health {
 	bool gives_up;
 	uint64_t ticked_ms, sick_ms;
 	uint64_t failed_reads, stall_ns; /* the store's counters at the last tick */
-	uint64_t held_ms;  /* how long the writer has waited for the indexer or a checkpoint */
-	uint32_t rounds;   /* rounds submitted to the writer and not yet durable */
-	uint64_t stuck_ms; /* how long the writer has finished none of those rounds */
+	uint64_t held_ms; /* how long the writer has waited for the indexer or a checkpoint */
+	/* write batches (rounds) submitted to the journal's writer and not yet durable */
+	uint32_t rounds;
+	/* how long the journal's writer has had pending rounds without finishing one */
+	uint64_t stuck_ms;
 	/* A race times one local write batch (round) against the followers of a group that this
 	 * node leads. It is lost if they commit the records long before the write ends. */
 	struct sh_race {
-		const void *round; /* the round being timed, or NULL */
+		/* the write batch whose time to disk is being measured, or NULL */
+		const void *round;
 		const struct sh_group *group;
 		uint64_t term, offset, began_ms, stall_ns;
-		/* The race is lost after this long; 0 until the records commit. */
+		/* The local write counts as too slow if it takes longer than this; 0 until the
+		 * followers have committed the records. */
 		uint64_t limit_ms;
 	} race;
-	uint32_t lost_races;    /* consecutive writes that were much slower than the followers' */
-	uint64_t lost_since_ms; /* when the first of those slow writes began */
-	uint64_t limit_ms;      /* the time limit that the last of them exceeded */
+	uint32_t lost_races; /* consecutive writes that were much slower than the followers' */
+	/* when the first of the slow writes counted in `lost_races` began */
+	uint64_t lost_since_ms;
+	uint64_t limit_ms;      /* the time limit that the last of those slow writes exceeded */
 	uint64_t slow_since_ms; /* since when all writes have exceeded limit_ms, or 0 */
 };
-/* Notes that a write batch (round) was submitted, and may begin to time it. `led` is a group in the
- * batch that this node leads, or NULL. */
+/* Notes that a write batch (round) was submitted, and may begin to time it against the followers'
+ * writes, to detect a slow disk. `led` is a Raft group in the batch that this node leads, or
+ * NULL. */
 void sh_disk_submitted(struct sh_region *region, const void *round, const struct sh_group *led);
 void sh_disk_durable(struct sh_region *region, const void *round, uint64_t submitted_ms);
-void sh_disk_turn(struct sh_region *region); /* called at the end of each turn */
+/* called at the end of each iteration of the thread's loop */
+void sh_disk_turn(struct sh_region *region);
 void sh_disk_tick(struct sh_region *region, uint64_t now_ms);
 
 /* ---- report.c: tables from the coordinator, reports to it ---- */
@@ -456,14 +494,15 @@ void sh_report_done(struct sh_region *region);
 
 /* ---- member_gossip.c: gossips the member list while there is no coordinator ---- */
 struct sh_gossip {
-	struct rt_bytes frame; /* malloc'd frame with the newest table */
+	struct rt_bytes frame; /* malloc'd gossip frame with the newest cluster table */
 	uint64_t version;      /* version of that table; 0 if there is none */
 	uint64_t send_at_ms;   /* when to gossip next; 0 before the first tick */
 };
-/* Reads the table that the store has. Blocks. */
+/* Reads the cluster table that this node has stored. Blocks. */
 void sh_gossip_open(struct sh_region *region);
 void sh_gossip_done(struct sh_region *region);
-/* Notes a table that the region has accepted. */
+/* Notes a cluster table (the members and the shards' placement) that the region has accepted, as
+ * the one to gossip. */
 void sh_gossip_table(struct sh_region *region, uint64_t version, struct rt_bytes packed);
 void sh_gossip_frame(struct sh_region *region, struct rt_bytes packed);
 void sh_gossip_tick(struct sh_region *region, uint64_t now_ms);
@@ -479,7 +518,8 @@ RT_NODISCARD rt_err sh_coord_open(struct sh_region *region);
 void sh_coord_lead(struct sh_group *group);
 void sh_coord_follow(struct sh_group *group);
 void sh_coord_report(struct sh_region *region, uint64_t from, struct rt_bytes report);
-/* Serves a call of kind CLUSTER on the leader of the meta group. */
+/* Call it with each completed call. Notifies the coordinator if that call wrote events to an entity
+ * of the meta group. */
 void sh_coord_call(struct sh_region *region, struct ac_call *call);
 /* Tells the coordinator if a completed call has changed the meta group's entities. */
 void sh_coord_answered(struct sh_region *region, const struct ac_call *call);
@@ -490,10 +530,12 @@ struct sh_group {
 	struct ac_shard shard; /* must be the first member */
 	struct sh_replica *replica;
 	struct sh_region *region;
-	bool starts_node;     /* region.c: the node's start waits until this group has a leader */
-	bool in_round;        /* write_rounds.c: the group has writes in this turn's batch */
-	bool timeout_changed; /* timeouts.c: the replica's timeout may have changed in this turn */
-	bool reset;           /* replica_reset.c: the replica was removed, and awaits its reset */
+	bool starts_node; /* region.c: the node's start waits until this group has a leader */
+	bool in_round;    /* write_rounds.c: the group has writes in this turn's batch */
+	/* timeouts.c: the replica's timeout may have changed in this iteration of the thread's
+	 * loop. */
+	bool timeout_changed;
+	bool reset; /* replica_reset.c: the replica was removed, and awaits its reset */
 	/* replica_reset.c: a peer has contacted the removed replica, so reset it at once. */
 	bool reset_now;
 	struct sh_group *next_changed; /* timeouts.c: next group with timeout_changed */
@@ -530,8 +572,10 @@ struct sh_region {
 	void (*started)(void *arg);
 	void *started_arg;
 	bool had_peers; /* the stored table listed other nodes when the region was opened */
-	_Atomic uint32_t unfilled; /* see sh_region_unfilled; reconcile.c counts it down */
-	uint64_t unfilled_ms;      /* when a group was last found to need refilling */
+	/* During a refill: the number of groups that still lack records or a leader
+	 * (sh_region_unfilled). reconcile.c counts it down. */
+	_Atomic uint32_t unfilled;
+	uint64_t unfilled_ms; /* when a group was last found to need refilling */
 
 	/* ---- used in every turn ---- */
 	struct sh_out_queue outs; /* output queue shared by all replicas */
@@ -545,8 +589,9 @@ struct sh_region {
 	struct sh_calls calls;
 	struct sh_forwards forwards;
 	uint32_t remote_count; /* remote_calls.c: calls from other nodes in flight */
-	bool progressed;       /* serve.c: records were committed in this turn */
-	const void *readable;  /* region_host.c: the call whose read index completed last */
+	bool progressed;       /* serve.c: records were committed in this loop iteration */
+	/* region_host.c: the last call whose Raft ReadIndex request has completed */
+	const void *readable;
 
 	/* ---- counters for the status, since the node started ---- */
 	struct {
@@ -602,13 +647,14 @@ static inline bool sh_region_is_meta(const struct sh_region *region, uint32_t sh
 {
 	return shard == region->options.shard_count;
 }
-/* Requests that the periodic work runs soon. The timer is set at the end of this turn. */
+/* Requests that the periodic work runs soon. Its timer is set at the end of this iteration of the
+ * event loop. */
 static inline void sh_upkeep_soon(struct sh_region *region)
 {
 	region->upkeep.wanted = true;
 }
-/* Notes that a peer has contacted the replica. If the replica was removed, it is being added again,
- * so its reset is urgent. */
+/* Notes that a peer has contacted the replica. If the replica was removed and its log still waits
+ * to be erased, it is being added again, so the log must be erased at once. */
 static inline void sh_reset_heard(struct sh_group *group)
 {
 	group->reset_now = group->reset;
@@ -647,7 +693,8 @@ static inline uint64_t sh_region_now_ns(const struct sh_region *region)
 /* ---- region.c ---- */
 /* Notes that the group has a leader, so that the node's start no longer waits for it. */
 void sh_region_led(struct sh_group *group);
-/* Reports a failed write to the node, and drops the region. */
+/* Tells the node that a write to the store has failed, and stops serving all shards of the
+ * region. */
 void sh_region_fail(struct sh_region *region, rt_err err);
 /* Checks the result of an input to the group's replica, and reschedules the replica's timeout. */
 void sh_region_check(struct sh_group *group, rt_err err);

@@ -25,10 +25,12 @@ void sh_region_readable(void *arg, void *ticket, rt_err err, uint64_t index)
 	}
 }
 
-/* Routes a call again that has had no effect on this node. */
+/* Routes a call again after this node has stopped serving its shard. The call has had no effect
+ * here. */
 static void host_moved(struct ac_host *host, struct ac_call *call)
 {
-	/* A leftover error could end up in the response to a command that another node accepts. */
+	/* `out` must be empty, or an old error could show in the response when another node accepts
+	 * the command. */
 	RT_ASSERT(call->out.code == 0 && call->out.error.size == 0 && call->out.payload.size == 0);
 	if (call->firing != NULL) {
 		/* Do not route the call of a timer: the next leader will fire the timer again. */
@@ -58,8 +60,10 @@ static void host_answered(struct ac_host *host, struct ac_call *call)
 	region->options.host.answered(host, call);
 }
 
-/* A response from local state may be sent only if no other node can have led when it was made. The
- * clock is read again, because the process may have been suspended in between. */
+/* Returns true if a response made from local state may be sent at once, because no other node can
+ * have been leader: this node is the only member, or holds the leader lease. Otherwise starts a
+ * Raft read-index check. Reads the clock afresh, because the process may have been suspended since
+ * the response was made. */
 static bool host_confirm(struct ac_host *host, struct ac_shard *shard, struct ac_call *call)
 {
 	struct sh_region *region = (struct sh_region *)(void *)host;

@@ -8,8 +8,9 @@
 #include "runtime/base/log.h"
 #include "sharding/region/region_core.h"
 
-/* Notes which event versions, and how many catalog entries, are needed to read a record from a
- * peer. Adds that to the write batch too. */
+/* For a record received from a peer, notes what a node needs in order to read it: its event
+ * versions, and a number of catalog entries. These notes are stored in the current write batch
+ * (round) too. */
 static rt_err port_note_versions(struct sh_group *group, struct rt_bytes bytes)
 {
 	struct ac_host *host = &group->region->host;

@@ -40,8 +40,9 @@ static void time_tell(const struct sh_region *region, uint64_t node)
 	}
 }
 
-/* Expects clock readings from the peers if the node had peers before the start. A shard's
- * only replica leads at once, before any peer has sent a clock to check this node's against. */
+/* If the node had peers before it started, notes that their clock readings are still to come
+ * (ac_clocks_expect). Otherwise a shard with a single replica, which leads at once, would trust
+ * this node's clock before it has been compared with any peer's. */
 void sh_time_start(struct sh_region *region)
 {
 	if (region->had_peers) {

@@ -50,10 +50,10 @@ static void reset_erased(struct ps_job *job)
 	reset_replicas(region);
 }
 
-/* Erases all waiting logs together, since they share one sync: once a second, or at once if a peer
- * is contacting such a replica to add it again. Does nothing on a node that is leaving: its
- * directory is discarded anyway, and deleting millions of rows would slow down the nodes that still
- * depend on it. */
+/* Erases the logs of all removed replicas together, so that they share one sync: once a second, or
+ * at once if a peer is contacting such a replica to add it again. Does nothing on a node that is
+ * leaving: its directory is discarded anyway, and deleting millions of rows would slow down the
+ * nodes that still depend on it. */
 void sh_reset_tick(struct sh_region *region, uint64_t now_ms)
 {
 	struct sh_resets *resets = &region->resets;

@@ -18,7 +18,8 @@
 
 struct sh_self {
 	char cluster[SH_ID_CHARS + 1]; /* cluster id, in hexadecimal */
-	/* Random hexadecimal key of this node's data; the cluster table records it too. */
+	/* Random hexadecimal id of this node's store. The cluster's table of members records it
+	 * too. */
 	char key[SH_ID_CHARS + 1];
 	uint64_t node;
 	uint64_t incarnation; /* how many times a node has opened the store, this time included */
@@ -44,9 +45,10 @@ RT_NODISCARD rt_err sh_self_join_key(
 /* Deletes the file with the join key, once the store exists. Otherwise, if the store were deleted
  * later, the node could rejoin under its old id without the records that it had acknowledged. */
 RT_NODISCARD rt_err sh_self_joined(const char *dir, struct rt_errinfo *info);
-/* Reads the row "self", or creates a founder's row if there is none, and increments the stored
- * incarnation. With `is_refilling`, the row gets SH_SELF_REFILLING. Returns RT_E_CORRUPT if the row
- * is malformed. */
+/* Reads the metadata row "self", which says which node of which cluster this store belongs to. If
+ * there is none, creates the row for node 1 of a new cluster. Increments the incarnation number in
+ * the row and, with `is_refilling`, sets SH_SELF_REFILLING. Returns RT_E_CORRUPT if the row is
+ * malformed. */
 RT_NODISCARD rt_err sh_self_open(
 	struct ps_store *store, bool is_refilling, struct sh_self *out, struct rt_errinfo *info);
 /* Reads the cluster's feature level from the newest stored table, or SH_NO_TABLE if there is none.

@@ -177,8 +177,8 @@ static void serve_stage(struct sh_group *group)
 		} else if (record.kind == PS_KIND_PATCH) {
 			ac_shard_note_patch(&group->shard, serve->staged, &record);
 		}
-		/* Keep the placeholder of a removed record from the feeds' cache until its sweep
-		 * has arrived, or a waiting reader would skip it. */
+		/* Do not cache a removed record's placeholder for feeds before the sweep that
+		 * removed the record has arrived, or a waiting reader would skip the record. */
 		if (record.needs_sweep <= serve->staged) {
 			serve_keep_for_feeds(group, serve->staged);
 		}
@@ -333,13 +333,14 @@ static void serve_publish(struct sh_group *group, uint64_t upto)
 	struct sh_region *region = group->region;
 	uint32_t shard = group->shard.index;
 	group->serve.committed = upto;
-	/* Clear the flag that says that this log is up to date before publishing the offset, so
-	 * that a feed never sees it wrongly set. */
+	/* If the log is not up to date, clear its `is_current` flag before publishing the offset,
+	 * so that a feed never sees the new offset with the flag wrongly set. */
 	const bool is_current = sh_raft_is_current(sh_replica_raft(group->replica), upto);
 	if (!is_current) {
 		ps_sweep_set_current(region->host.store, shard, false);
 	}
-	/* A thread that sees the commit sees this `since`, or a newer one (history.c). */
+	/* Write `since`, the start of the term at `upto`, first: a thread that sees the new commit
+	 * offset then sees this value or a newer one (history.c). */
 	atomic_store_explicit(&region->options.since[shard],
 		sh_raft_term_start(sh_replica_raft(group->replica), upto), memory_order_release);
 	/* Published before the responses leave, so that a client that has its response finds the

@@ -19,7 +19,8 @@
 #define OFFSETS_END (UINT64_C(1) << 48)
 #define PATIENCE_MS 2000u /* how long a new leader retries after a failed read */
 
-/* Returns true, and stores the secret, if the term at this offset has one. Also returns true if the
+/* One probe of the binary search for the oldest term whose first record holds the shard's secret.
+ * Returns true, and stores the secret, if the term at this offset has one. Also returns true if the
  * read fails, and past the end of the log, because future terms will have a secret. */
 static bool secret_probe(struct sh_secret *secret, struct ps_store *store, uint64_t offset)
 {
@@ -30,7 +31,7 @@ static bool secret_probe(struct sh_secret *secret, struct ps_store *store, uint6
 	}
 	rt_err err = sh_history_first_record(store, secret->shard, offset, &bytes, &info);
 	if (err != RT_OK) {
-		/* A record that the log does not hold will not appear on a retry. */
+		/* Do not count NOTFOUND as an error: a retry would not find the record either. */
 		secret->err = err == RT_E_NOTFOUND ? secret->err : err;
 		return true;
 	}

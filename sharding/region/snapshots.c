@@ -19,15 +19,16 @@
 
 #define STATE_MAX   (64u * 1024u)   /* larger states are not sent: they would delay calls */
 #define WAITING_MAX (1024u * 1024u) /* most bytes of received snapshots in a region */
-#define EACH        2u              /* one snapshot in this many is sent */
-#define HANDED_MS   5000u           /* how long a transferred snapshot stays in memory */
+/* only one in every EACH snapshots of an entity is sent to the nodes that may lead next */
+#define EACH        2u
+#define HANDED_MS   5000u /* how long a transferred snapshot stays in memory */
 
 struct sh_snapshot {
 	struct sh_snapshot *next;
 	struct ps_snapshot snapshot; /* snapshot.state points into `bytes`, after the pid */
 	struct rt_bytes pid;
 	size_t size;
-	uint64_t until_ms; /* when to free it; 0 means as soon as it is stored */
+	uint64_t until_ms; /* when to free this struct; 0 means as soon as the snapshot is stored */
 	bool staged;
 	uint8_t bytes[];
 };
@@ -118,8 +119,8 @@ static void snapshots_take(struct sh_region *region, const Troupe__Cluster__Enti
 	}
 	struct sh_group *group = sh_region_group(region, one->shard);
 	const struct sh_raft *raft = sh_replica_raft(group->replica);
-	/* Drop a snapshot that is ahead of the log: it would wait long, and newer ones will
-	 * follow. */
+	/* Drop an entity's snapshot that is ahead of this replica's log: it could be stored only
+	 * once its record is committed here, and newer snapshots will follow. */
 	if (group->serve.committed == 0 || raft->install.running || one->offset > raft->last ||
 		region->snapshot_bytes > WAITING_MAX) {
 		return;

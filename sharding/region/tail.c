@@ -16,8 +16,9 @@ struct tail {
 	_Alignas(RT_CACHELINE) uv_mutex_t lock;
 	struct sh_shared *slots; /* ring buffer; its size is a power of two */
 	const struct sh_chunk *newest;
-	uint64_t first;       /* offset of the oldest record; meaningless when count is 0 */
-	uint64_t bytes, held; /* total size of the records, and of their chunks */
+	uint64_t first; /* offset of the oldest record; meaningless when count is 0 */
+	/* total size of the records, and of the memory chunks that they keep alive */
+	uint64_t bytes, held;
 	uint32_t mask, head, count;
 };
 
@@ -61,7 +62,8 @@ static void tail_clear(struct tail *tail)
 	tail->mask = tail->head = 0;
 }
 
-/* Empties the tail if memory runs out. Readers then fall back to the log. */
+/* Appends a record to the shard's ring of newest records. If memory runs out, empties the ring
+ * instead, and readers then read from the log. */
 static void tail_push(struct tail *tail, uint64_t offset, const struct sh_shared *record)
 {
 	if (tail->count > 0 && tail->first + tail->count != offset) {
@@ -84,8 +86,9 @@ static void tail_push(struct tail *tail, uint64_t offset, const struct sh_shared
 	tail->bytes += record->bytes.size;
 }
 
-/* Estimates the tail's memory. In a quiet shard each record has its own chunk, ten times its size.
- * The first and last chunks count only by their records, since one chunk may exceed a shard's
+/* Estimates the memory that the tail's records keep allocated. Records lie in shared buffers
+ * (chunks), and in a quiet shard each record keeps a whole chunk of ten times its size alive. For
+ * the first and last chunk only the records' bytes count, since a single chunk may exceed a shard's
  * limit. */
 static uint64_t tail_memory(const struct tail *tail)
 {

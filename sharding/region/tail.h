@@ -24,9 +24,11 @@
 struct sh_tails;
 
 struct sh_tails *sh_tails_new(uint32_t shard_count);
-void sh_tails_free(struct sh_tails *tails); /* no view may still be acquired; NULL is a no-op */
+/* every acquired sh_tail_view must have been released; NULL is a no-op */
+void sh_tails_free(struct sh_tails *tails);
 
-/* Sets whether regions should keep committed records in the tails. Any thread may call it. */
+/* Sets whether shard threads should keep each shard's newest committed records in memory for feeds.
+ * Any thread may call it. */
 void sh_tails_want(struct sh_tails *tails, bool wanted);
 bool sh_tails_wanted(const struct sh_tails *tails);
 
@@ -50,7 +52,7 @@ bool sh_tails_acquire(struct sh_tails *tails, uint32_t shard, uint64_t from, uin
 void sh_tails_release(struct sh_tail_view *view);
 bool sh_tails_has(struct sh_tails *tails, uint32_t shard, uint64_t offset);
 /* Sets *out_bytes to the total size of the records from..upto. Returns false if some of them are
- * not in the tail, or if the size exceeds `most`. */
+ * not among the shard's newest records that are cached for feeds, or if the size exceeds `most`. */
 bool sh_tails_bytes(struct sh_tails *tails, uint32_t shard, uint64_t from, uint64_t upto,
 	size_t most, size_t *out_bytes);
 

@@ -56,8 +56,9 @@ static void unknown_types_release(struct sh_region *region)
 	for (size_t i = 0; i < 2 && published != unknown_types->published; i++) {
 		for (uint32_t left = lists[i]->count; left > 0; left--) {
 			struct ac_call *call = ac_calls_take(lists[i]);
-			/* Skip a type that became known during this loop: its earlier calls were
-			 * already passed over, and must not be overtaken. */
+			/* Keep waiting if the type became known only during this loop. Earlier
+			 * calls of that type were already put back, and this call must not overtake
+			 * them. */
 			if (ac_registry_published_index(registry, call->in.type) < published &&
 				call->operation != AC_OP_TOGETHER) {
 				sh_calls_route(region, call);

@@ -1,6 +1,6 @@
-/* write_rounds.c - proposes the records that a region's groups wrote in one loop turn, and submits
- * them to the writer as one batch, called a round. A struct sh_round_writes lists, for each
- * replica, the newest write that the round makes durable. */
+/* write_rounds.c - proposes the records that a region's groups wrote in one event loop iteration,
+ * and submits them to the journal's writer as one batch, called a round. A struct sh_round_writes
+ * lists, for each replica, the newest write that the round makes durable. */
 #include <stdlib.h>
 
 #include "persistence/journal/writer.h"

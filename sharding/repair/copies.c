@@ -1,6 +1,7 @@
-/* copies.c - sends, stores and compares stamps, which say how far a node's store has come
- * (timelines.h). The key of each stored row contains the cluster's id, so that a store recovered
- * into a new cluster starts without these rows. */
+/* copies.c - detects a node that runs on an old copy of its data. Nodes send, store and compare
+ * stamps, which record the progress of a node's store (timelines.h). The key of each stored row
+ * contains the cluster's id, so that a store recovered into a new cluster starts without these
+ * rows. */
 #include "sharding/repair/copies.h"
 
 #include <fcntl.h>
@@ -25,34 +26,49 @@
 #include "sharding/transport/outgoing.h"
 
 #define ROW_TIMELINES "timelines"
-#define ROW_STAMP     "stamp"          /* one row per peer, with that peer's stamp */
-#define ROW_DIVERGED  "diverged"       /* sh_divergence.rival of each group, as u64 */
-#define STAMPS        "members.stamps" /* file that keeps the stamps if the store is replaced */
+/* one row per peer, with the store progress that the peer last reported */
+#define ROW_STAMP     "stamp"
+/* For each Raft group, as u64: the leader that has contradicted this node's committed log, or 0
+ * (sh_divergence.rival). */
+#define ROW_DIVERGED  "diverged"
+/* file with a copy of how far each peer's store has come (stamps); it survives if this node's store
+ * is replaced */
+#define STAMPS        "members.stamps"
 #define STAMPS_BYTES  (256u * 1024u)
 #define KEY_BYTES     64u
 #define TELL_MS       100u
-#define REPEAT_MS     1000u /* interval for resending an unchanged stamp */
+/* interval for resending this store's stamp (its progress, see copies.h) to the peers while it is
+ * unchanged */
+#define REPEAT_MS     1000u
 
 struct sh_copies {
 	struct sh_node *node;
 	uint32_t group_count;
 	struct sh_divergence *divergences;
-	uint64_t timeline; /* id of the timeline that this start begins */
-	/* This start begins to fetch lost data from peers, which voids older stamps
-	 * (timelines.h). */
+	/* random id of the timeline, the period of the store's history, that this start of the node
+	 * begins (timelines.h) */
+	uint64_t timeline;
+	/* This start of the node begins a refill: it fetches lost data from peers. That voids the
+	 * stamps, the peers' records of how far this store had come (timelines.h). */
 	bool is_refilled;
-	uint64_t exported; /* hash of the file STAMPS; only the exporting thread uses it */
+	/* hash of the peers' stamps (copies.h) as last written to the file STAMPS; only
+	 * sh_copies_export uses it */
+	uint64_t exported;
 
-	/* Only shard thread 0 uses these fields. */
+	/* `progress` of this node's stamp (timelines.h), as last sent to the peers */
 	struct rt_timer timer;
 	uint64_t told_ms;
-	uint64_t told;         /* the progress that was last sent to the peers */
-	uint8_t *saved_rivals; /* the stored value of ROW_DIVERGED */
+	/* the store's progress counter (timelines.h) as last sent to the peers */
+	uint64_t told;
+	/* the stored value of ROW_DIVERGED: for each group, the leader that has contradicted this
+	 * node's committed log */
+	uint8_t *saved_rivals;
 	bool is_writing;
-	/* The store is flagged with SH_SELF_REFILLING, so that older releases refuse it. */
+	/* True if the store has the flag SH_SELF_REFILLING, so that older releases refuse to open
+	 * it. */
 	bool bars_rollback;
 
-	uv_mutex_t lock; /* guards the timelines and the peers */
+	uv_mutex_t lock; /* guards `timelines` and `peers` */
 	struct sh_timelines timelines;
 	struct copies_peer {
 		uint64_t node;
@@ -62,7 +78,8 @@ struct sh_copies {
 	uint32_t peer_count, peer_cap;
 
 	_Atomic bool is_cut_off;
-	char why[256]; /* written by the thread that has set is_cut_off */
+	/* why this node must not talk to its peers; written by the thread that set is_cut_off */
+	char why[256];
 	uv_thread_t asker;
 	bool has_asker;
 };
@@ -133,8 +150,8 @@ void sh_copies_export(struct sh_copies *copies)
 	uv_mutex_unlock(&copies->lock);
 	const uint64_t hash = text.failed ? copies->exported : rt_hash(text.data, text.size);
 	char *path = ps_path(copies->node->options.dir, STAMPS);
-	/* The file is overwritten in place without a sync. The hash detects a torn write, and
-	 * losing only this file does no harm. */
+	/* The file is overwritten in place without a sync. The hash in its first line detects a
+	 * torn write, and losing the file does no harm as long as nothing else is lost. */
 	const int fd =
 		hash != copies->exported ? open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600) : -1;
 	if (fd >= 0) {
@@ -168,7 +185,8 @@ static void copies_import(struct sh_copies *copies)
 
 /* ---- what peers remember of this node ---- */
 
-/* A stamp's text is "era,timeline,progress,URL". Returns the URL, or NULL for any other text. */
+/* Parses a stamp (timelines.h), which says how far a node's data directory has progressed, from the
+ * text "era,timeline,progress,URL" into *out. Returns the URL, or NULL for any other text. */
 static const char *copies_parse(const char *text, struct sh_stamp *out)
 {
 	uint64_t *const numbers[] = {&out->era, &out->timeline, &out->progress};
@@ -260,8 +278,9 @@ bool sh_copies_is_cut_off(const struct sh_copies *copies)
 static void copies_on_saved(struct ps_round *round, rt_err err)
 {
 	struct sh_copies *copies = round->arg;
-	/* After a failed write, this start's timeline (timelines.h) may not be durable. is_writing
-	 * then stays set, so that the peers are not told of any more progress. */
+	/* After a failed write, the record of this start of the node (its timeline, timelines.h)
+	 * may not be durable. is_writing then stays set, so that the peers are not told that the
+	 * store has advanced. */
 	copies->is_writing = copies->is_writing && err != RT_OK;
 	ps_round_release(round);
 }
@@ -285,9 +304,9 @@ static void copies_write(struct sh_copies *copies, struct rt_bytes key, struct r
 	RT_ASSERT(err == RT_OK);
 }
 
-/* Extends this start's timeline (timelines.h) to the store's write progress. Metadata rows do not
- * count as progress, or idle nodes would keep storing each other's progress reports. The caller
- * holds the lock. */
+/* Records how far the store's logs have been written in the timeline of this start of the node
+ * (timelines.h). Writes of metadata rows do not count as progress, or idle nodes would keep storing
+ * each other's progress reports. The caller holds the lock. */
 static void copies_advance(struct sh_copies *copies, struct ps_round **round)
 {
 	char key[KEY_BYTES];
@@ -305,7 +324,8 @@ static void copies_advance(struct sh_copies *copies, struct ps_round **round)
 	}
 }
 
-/* Adds changed stamps and divergences to the write batch. The caller holds the lock. */
+/* Adds to the write batch whatever has changed of the peers' stamps (the progress of their stores),
+ * and of the list of leaders that contradict this node's logs. The caller holds the lock. */
 static void copies_save(struct sh_copies *copies, struct ps_round **round)
 {
 	char key[KEY_BYTES];

@@ -23,26 +23,33 @@
 struct sh_node;
 struct sh_copies;
 
-/* Sets node->copies. Call it just before sh_refill_open. `progress` is what
- * ps_progress_synced returned before this start wrote anything. */
+/* Creates node->copies, which detects that a node runs on an old copy of its data. Call it just
+ * before sh_refill_open. `progress` is what ps_progress_synced returned before the starting node
+ * wrote anything. */
 RT_NODISCARD rt_err sh_copies_open(
 	struct sh_node *node, uint64_t progress, struct rt_errinfo *info);
 void sh_copies_start(struct sh_copies *copies);
-/* Stops the timer, stores any unsaved changes, and sends the peers a final stamp. */
+/* Stops the timer, stores any unsaved changes, and sends the peers a final stamp, which says how
+ * far this node's store has come (timelines.h). */
 void sh_copies_stop(struct sh_copies *copies);
 /* Call it after the transport has closed. NULL is a no-op. */
 void sh_copies_free(struct sh_copies *copies);
 
-/* Remembers a peer's stamp, which is the body of its SH_FRAME_STAMP. */
+/* Remembers a peer's stamp, which says how far the peer's store has come (timelines.h). `stamp` is
+ * the body of the peer's SH_FRAME_STAMP. */
 void sh_copies_note(struct sh_copies *copies, uint64_t node, struct rt_bytes stamp);
-/* Writes to `out` the newest stamp received from `node`, or "" if there is none. */
+/* Writes to `out` the newest stamp (how far its store has come) received from `node`, or "" if
+ * there is none. */
 void sh_copies_recall(struct sh_copies *copies, uint64_t node, char out[SH_STAMP_MAX + 1]);
-/* Copies the peers' stamps into a file beside the store; blocks. With that file, a node whose
- * damaged store was replaced still detects a peer that runs on an old copy, and does not adopt that
- * peer's history. Only one thread may call this function. */
+/* Writes the peers' stamps, which say how far each peer's store has come, to a file beside the
+ * store; blocks. With that file, a node whose damaged store was replaced still detects a peer that
+ * runs on an old copy of its data directory, and does not adopt that peer's history. Only one
+ * thread may call this function. */
 void sh_copies_export(struct sh_copies *copies);
-/* Checks that this node's store has come as far as an authenticated peer remembers (the stamp in
- * its handshake). Returns false if the two nodes must not connect. */
+/* Detects whether this node runs on an old copy of its data directory. An authenticated peer's
+ * handshake has the last stamp (a measure of the store's progress, timelines.h) that it got from
+ * this node, and this node's store must have reached that stamp. Returns false if the two nodes
+ * must not connect. */
 bool sh_copies_check(struct sh_copies *copies, const struct sh_identity *peer, const char *own_url);
 /* Returns true once the node knows that it runs on an old copy of its data directory. It must not
  * send or receive anything then. */

@@ -1,4 +1,5 @@
-/* copy_mark.c - reads and replaces the marker file, which records its own identity. */
+/* copy_mark.c - reads and replaces the marker file, which holds its own creation time or inode. A
+ * copied file has different ones, which reveals a copied data directory. */
 #include "sharding/repair/copy_mark.h"
 
 #include <errno.h>

@@ -17,9 +17,10 @@
 #include "sharding/node/node_core.h"
 #include "sharding/replica/restart_mark.h"
 
-/* The file SH_REFILLING holds a letter for the sh_refill_kind, the store's key, and the reason. The
- * file MEMBER holds the incarnation, the number of replaced stores and the day of the last
- * replacement, the key, and a Joined message as JSON. */
+/* The contents of two files. SH_REFILLING holds a letter for the sh_refill_kind, the store's key,
+ * and the reason for the refill. MEMBER holds the incarnation (how often a node has opened this
+ * data directory), the number of replaced stores and the day of the last replacement, the store's
+ * key, and a Joined message as JSON. */
 #define MEMBER       "members.last"
 /* A file that exists while a replica's committed log contradicts its leader's (divergence.h). It is
  * read if the store does not open. */
@@ -27,10 +28,12 @@
 #define MEMBER_BYTES (256u * 1024u)
 #define REASON_BYTES 400u
 #define KIND_LETTERS "od"
-/* Replaces the kind's letter in the file SH_REFILLING, once the replicas are barred from voting
- * until they have caught up (amnesia). */
+/* The letter that replaces the sh_refill_kind's letter in the file SH_REFILLING when the refill has
+ * begun, that is, once the replicas are barred from voting until they have caught up (amnesia). */
 #define HAS_BEGUN    'b'
-#define REPLICAS_MIN 3u /* so that the other replicas form a majority */
+/* A refill needs at least this many replicas and nodes, so that the others form a majority without
+ * this node. */
+#define REPLICAS_MIN 3u
 #define STORES_A_DAY 10u
 #define DAY_MS       86400000u
 #define LOOK_NS      (200u * RT_NS_PER_MS)
@@ -43,12 +46,14 @@ struct refill_tally {
 
 struct sh_refill {
 	struct sh_node *node;
-	char key[SH_ID_CHARS + 1], reason[REASON_BYTES]; /* read from SH_REFILLING at start */
-	bool has_begun;                                  /* SH_REFILLING had HAS_BEGUN */
+	/* read from the file "refilling" when the node starts */
+	char key[SH_ID_CHARS + 1], reason[REASON_BYTES];
+	bool has_begun; /* SH_REFILLING had HAS_BEGUN */
 	struct refill_tally replaced;
 	_Atomic bool is_running, has_set_aside, has_peers;
 
-	bool is_marked;              /* the file DIVERGED exists; used by the refill thread */
+	/* the marker file named DIVERGED exists; used by the refill thread */
+	bool is_marked;
 	uv_mutex_t asking;           /* held during a request, and while the refill ends */
 	bool is_asked[2];            /* a restart was requested; indexed by sh_refill_kind */
 	struct rt_background thread; /* its lock guards the fields below */
@@ -79,7 +84,7 @@ void sh_refill_free(struct sh_refill *refill)
 struct member_file {
 	struct sh_self self; /* only the key and incarnation are set */
 	struct refill_tally replaced;
-	Troupe__Cluster__Joined *joined; /* NULL if the file is missing or damaged */
+	Troupe__Cluster__Joined *joined; /* NULL if the file MEMBER is missing or damaged */
 };
 
 static struct member_file member_read(const struct sh_node *node)
@@ -348,7 +353,8 @@ rt_err sh_refill_open(struct sh_node *node, struct rt_errinfo *info)
 	if (!refill->is_running) {
 		return RT_OK;
 	}
-	/* The key differs, so this is no longer the store that lost data. Abandon the refill. */
+	/* The store's random key is not the one saved with the refill, so this is not the store
+	 * that lost data. Abandon the refill. */
 	if (refill->key[0] != '\0' && strcmp(refill->key, node->self.key) != 0) {
 		refill->is_running = false;
 		RT_TRY(ps_file_remove(node->options.dir, MEMBER, info));

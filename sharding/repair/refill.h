@@ -24,7 +24,7 @@ struct sh_node;
 
 enum sh_refill_kind {
 	SH_REFILL_OLD_COPY, /* the data is an outdated copy; the store is kept */
-	SH_REFILL_DAMAGED   /* the store is replaced */
+	SH_REFILL_DAMAGED   /* the data is damaged; the store is replaced */
 };
 
 /* ---- the life cycle, in this order ---- */
@@ -58,7 +58,8 @@ const char *sh_refill_reason(const struct sh_node *node);
 /* Returns true if sh_refill_open will begin a refill, by giving the replicas amnesia. */
 bool sh_refill_is_due(const struct sh_node *node);
 bool sh_refill_has_set_aside(const struct sh_node *node);
-/* Returns true if a replica has diverged, so that the store may have the only copy of a history. */
+/* Returns true if a replica's log has diverged from the cluster's, so that this store may have the
+ * only copy of some records. */
 bool sh_refill_has_diverged(const struct sh_node *node);
 void sh_refill_add_status(const struct sh_node *node, struct pr_buffer *text);
 

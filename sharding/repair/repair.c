@@ -31,9 +31,11 @@
 #define RESPONSE_MS    3000u
 #define STALL_MS       2000u /* shorter waits are not reported: peers may still be connecting */
 #define RETRY_MAX_MS   16000u
-/* After this many requests without a response, the peers count as too old to support repairs. */
+/* After this many consecutive requests without a response, the peers are assumed to run a version
+ * without support for repairs. */
 #define SILENT_ASKS    6u
-#define START_RECORDS  8192u /* records to check at the end of each log; a start reads about half */
+/* Records to check for damage at the end of each log. A starting node reads about half as many. */
+#define START_RECORDS  8192u
 
 struct repair_frame {
 	uint64_t from;
@@ -50,7 +52,7 @@ struct sh_repair {
 	uint64_t request_id;
 	bool is_restarting;
 
-	uv_mutex_t rebuilding;       /* held while a rebuild is requested */
+	uv_mutex_t rebuilding;       /* serializes the calls of ps_rebuild_request */
 	struct rt_background thread; /* its lock guards the fields below */
 	struct repair_frame queue[QUEUE_FRAMES];
 	uint32_t queue_first, queue_count;
@@ -360,7 +362,8 @@ static bool repair_skip_record(void *arg, uint64_t offset, struct rt_bytes recor
 	return true;
 }
 
-/* Reads the end of each log, so that the store records the damage that the next start would hit. */
+/* Reads the last records of each log, as the next start will. A failed read makes the store record
+ * the damage. */
 static void repair_read_ends(struct ps_store *store)
 {
 	for (uint32_t shard = 0; shard < ps_store_log_count(store); shard++) {

@@ -22,7 +22,7 @@
 #define BUSY_NS        (500u * RT_NS_PER_MS) /* the node counts as busy so long after a write */
 /* Lengths of pauses, as multiples of the time that the preceding work took. */
 #define REST_BUSY      24u
-#define REST_IDLE      3u /* while nothing is written */
+#define REST_IDLE      3u /* the multiple while the node writes nothing */
 #define REST_SIZES     20u
 #define SIZING_MAX_NS  (2000u * RT_NS_PER_MS)
 /* At most this much of a step's waiting time counts as disk I/O; the rest is a wait for a CPU. */
@@ -245,7 +245,8 @@ static void scrub_continue(struct sh_scrub *scrub)
 		of[SH_SCRUB_FINDINGS], of[SH_SCRUB_SKIPPED]);
 }
 
-/* A pass with findings is soon followed by another, which checks the repair or repeats them. */
+/* Returns true if a scrub pass is due. A pass that found problems is soon followed by another,
+ * which confirms the repair or reports the problems again. */
 static bool scrub_is_due(const struct sh_scrub *scrub)
 {
 	const uint64_t *of = scrub->progress.of, period_ms = scrub->node->options.scrub_every_ms;

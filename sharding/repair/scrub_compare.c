@@ -23,7 +23,7 @@
 #define WIDTH_MAX   (UINT64_C(1) << 20) /* maximum number of offsets in a range */
 
 enum compare_verdict {
-	COMPARE_SAME,     /* no other hash is as common as this node's */
+	COMPARE_SAME,     /* more replicas have this node's hash than any other hash */
 	COMPARE_OUTVOTED, /* most replicas agree on another hash */
 	COMPARE_TIED,
 	COMPARE_ENDED, /* there is nothing to compare, or no peer to compare with */
@@ -158,8 +158,8 @@ static void compare_skip(struct sh_scrub *scrub, uint64_t shard, uint64_t node, 
 	scrub->progress.of[SH_SCRUB_SKIPPED]++;
 }
 
-/* Keeps only the peers whose hashes can be compared with `own`, and their responses. Returns the
- * lowest offset that they all reach. */
+/* Removes from `peers` and `responses` the peers whose hashes cannot be compared with `own`.
+ * Returns the last offset that `own` and all remaining hashes cover. */
 static uint64_t compare_sift(struct sh_scrub *scrub, struct sh_scrub_peers *peers,
 	const struct sh_scrub_message *own, struct sh_scrub_message *responses)
 {
@@ -260,8 +260,9 @@ static bool compare_report(struct sh_scrub *scrub, struct sh_scrub_peers *peers,
 	return true;
 }
 
-/* Lists all living members that have not been silent in this pass. Members without a replica of the
- * shard say so in their first response. */
+/* Lists the nodes to compare a shard's log with: all living members, except those that have already
+ * failed to respond during this pass of the scrub. Members without a replica of the shard say so in
+ * their first response. */
 static void compare_list_peers(const struct sh_scrub *scrub, struct sh_scrub_peers *out)
 {
 	const uint32_t count =

@@ -20,7 +20,9 @@ enum sh_scrub_number {
 	SH_SCRUB_TABLE,      /* number of the last table file that was read */
 	SH_SCRUB_LAST_TABLE, /* table files with higher numbers were written during the pass */
 	SH_SCRUB_SHARD,
-	SH_SCRUB_OFFSET, /* SH_SCRUB_SHARD has been compared up to this offset */
+	/* the current shard (SH_SCRUB_SHARD) has been compared with its other replicas up to this
+	 * offset */
+	SH_SCRUB_OFFSET,
 	SH_SCRUB_PERCENT,
 	SH_SCRUB_NUMBERS
 };
@@ -62,7 +64,8 @@ struct sh_scrub {
 	 * because that sum rose. */
 	uint64_t records, busy_ns;
 	uint64_t sized_ns, sizing_ns; /* when file sizes were last checked, and how long it took */
-	bool is_whole;                /* that check found no missing or truncated file */
+	/* the last check of file sizes found no missing or truncated file */
+	bool is_whole;
 
 	struct rt_background thread; /* its lock guards the fields below */
 	bool is_asked, has_news;
@@ -87,8 +90,8 @@ void sh_scrub_note_finding(struct sh_scrub *scrub, const char *text);
 /* ---- scrub_compare.c ---- */
 /* Responds to the peers' waiting requests for hashes. */
 void sh_scrub_serve(struct sh_scrub *scrub);
-/* Compares the log of the shard SH_SCRUB_SHARD with its other replicas. Returns false if the pass
- * is to be abandoned. */
+/* Compares the log of the shard that the scrub has reached, progress.of[SH_SCRUB_SHARD], with its
+ * other replicas. Returns false if the scrub's pass is to be abandoned. */
 bool sh_scrub_compare(struct sh_scrub *scrub);
 
 #endif

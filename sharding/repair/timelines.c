@@ -1,5 +1,7 @@
-/* timelines.c - keeps the list of timelines. The stored row holds is_open as u8, then era, floor,
- * and the id and end of each timeline, all as little-endian u64. */
+/* timelines.c - keeps the list of a data directory's timelines, one for each start of the node that
+ * changed a log (timelines.h). The list is stored as one row: the field is_open of struct
+ * sh_timelines as u8, then `era`, `floor`, and each timeline's `id` and `end`, all as little-endian
+ * u64. */
 #include "sharding/repair/timelines.h"
 
 #define HEAD_BYTES 17u

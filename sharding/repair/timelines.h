@@ -24,26 +24,32 @@ struct sh_stamp {
 	uint64_t era, timeline, progress;
 };
 
-/* One entry for each start of the node that changed a log, with the progress that the store reached
- * in it. All zero for a new store. */
+/* The history of a data directory: one entry (timeline) for each start of the node that changed a
+ * log, with the value that the store's progress counter reached before the next start. All zero for
+ * a new store. */
 struct sh_timelines {
 	uint64_t era;
-	uint64_t floor; /* the progress at the end of the newest timeline that was dropped */
-	bool is_open;   /* the last timeline has not ended */
+	/* the store's progress counter at the end of the newest timeline that no longer fits into
+	 * `all` */
+	uint64_t floor;
+	/* true if the last entry of `all` has not been closed by a later start of the node */
+	bool is_open;
 	uint32_t count;
 	struct sh_timeline {
 		uint64_t id, end;
 	} all[SH_TIMELINES];
 };
 
-/* Records that the store has reached `progress` in this start's timeline. Begins that timeline,
- * with this id, unless it is already open. */
+/* Records that the store's progress counter has reached `progress` in the current timeline, which
+ * is the period since the node's last start. If no timeline is open, first begins one with this
+ * id. */
 void sh_timelines_advance(struct sh_timelines *timelines, uint64_t id, uint64_t progress);
-/* Closes the timeline of the previous start, if it is still open. `progress` is how far the store
- * had come when this start began. */
+/* Closes the timeline of the node's previous start, if it is still open. A timeline is the period
+ * of one start; `progress` is the store's ever-rising progress counter when this start began. */
 void sh_timelines_end(struct sh_timelines *timelines, uint64_t progress);
 struct sh_stamp sh_timelines_newest(const struct sh_timelines *timelines);
-/* Returns false if the stamp shows that the directory has lost data. */
+/* Returns false if the stamp names a point that this directory's history has not reached, which
+ * means that the directory has lost data. */
 bool sh_timelines_include(const struct sh_timelines *timelines, const struct sh_stamp *stamp);
 
 /* Encodes the timelines into `out`, and returns the bytes written. */

@@ -37,7 +37,8 @@ RT_NODISCARD rt_err sh_cache_reserve(struct sh_cache *cache, uint32_t count, siz
 /* Copies a record into reserved space. index must follow the newest record, unless the cache is
  * empty. */
 void sh_cache_push(struct sh_cache *cache, uint64_t index, struct rt_bytes record);
-/* Sets *out to a view of the record at index. Returns false if the record is not cached. */
+/* Points *out at the cached bytes of the record at `index`, without copying them. Returns false if
+ * the record is not cached. */
 bool sh_cache_get(const struct sh_cache *cache, uint64_t index, struct rt_bytes *out);
 /* A cached record that other threads may keep: its bytes are neither overwritten nor freed before
  * the last sh_chunk_drop. Only committed records may be shared, since those are never truncated.

@@ -12,7 +12,8 @@ static bool divergence_differs(const struct sh_raft *raft, uint64_t index, uint6
 
 static void divergence_note_rival(struct sh_divergence *divergence, uint64_t rival)
 {
-	/* Forget the commit index heard so far: it may refer to that leader's conflicting log. */
+	/* Forget the commit index heard so far: it may refer to the rival leader's conflicting
+	 * log. */
 	divergence->heard = 0;
 	atomic_store_explicit(&divergence->rival, rival, memory_order_relaxed);
 }
@@ -101,8 +102,9 @@ void sh_divergence_compare(struct sh_divergence *divergence, const struct sh_raf
 	const uint64_t index = sh_divergence_doubts(divergence, raft, notice);
 	struct ps_record record;
 	if (index == 0) {
-		/* Nothing is left to compare, for example because this node's pre-vote has ended.
-		 * The leader's next INSTALL or REMOVED is checked anew. */
+		/* No record needs comparing with the leader's, for example because this node's
+		 * pre-vote has ended. The leader's next INSTALL or REMOVED message is checked
+		 * anew. */
 		return;
 	}
 	if (head->index == index && head->count > 0 &&
@@ -113,7 +115,8 @@ void sh_divergence_compare(struct sh_divergence *divergence, const struct sh_raf
 			divergence->agreed = notice->term;
 		}
 	} else if (head->hint > index) {
-		/* The leader's log begins after `index`, so it has no record to compare. */
+		/* The leader's log begins after `index`, so it has no record there to compare with
+		 * this replica's. Treat the two logs as agreeing. */
 		divergence->agreed = notice->term;
 	}
 }

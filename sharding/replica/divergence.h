@@ -19,11 +19,13 @@
 #include "sharding/replica/message.h"
 
 struct sh_divergence {
-	/* The log is committed at least up to this index. After a start the value comes from the
-	 * store, and may exceed the Raft core's commit index. */
+	/* The log is committed at least up to this index. After the node starts, the value comes
+	 * from the store, and may exceed the Raft state machine's commit index. */
 	uint64_t committed;
-	uint64_t heard;  /* the highest commit index that a leader has sent since the start */
-	uint64_t agreed; /* the term of a leader whose record has matched the committed log */
+	uint64_t heard; /* the highest commit index that a leader has sent since the start */
+	/* the term of a leader whose log was compared with this node's committed log, and
+	 * matched */
+	uint64_t agreed;
 	_Atomic uint64_t rival; /* the leader that has contradicted the committed log, or 0 */
 };
 
@@ -33,12 +35,14 @@ struct sh_divergence {
 bool sh_divergence_admits(struct sh_divergence *divergence, const struct sh_raft *raft,
 	const struct sh_message *message);
 
-/* Returns the index at which this log must be compared with the leader's before an INSTALL or
- * REMOVED (`notice`) may discard it. Returns 0 if no comparison is needed. */
+/* `notice` is an INSTALL or REMOVED message, which would make this replica discard its log. Returns
+ * the index at which the log must first be compared with the leader's, or 0 if no comparison is
+ * needed. */
 uint64_t sh_divergence_doubts(const struct sh_divergence *divergence, const struct sh_raft *raft,
 	const struct sh_raft_message *notice);
-/* Compares the log with a CHUNK from the notice's sender. Sets `agreed` or `rival`, unless the
- * chunk lacks the record at the index that sh_divergence_doubts returns. */
+/* Compares this log with the records (`chunk`) fetched from the leader that sent `notice`, at the
+ * index that sh_divergence_doubts returns. Sets divergence->agreed if they match, and
+ * divergence->rival if they differ. Sets neither if the chunk lacks that index. */
 void sh_divergence_compare(struct sh_divergence *divergence, const struct sh_raft *raft,
 	const struct sh_raft_message *notice, const struct sh_message *chunk);
 

@@ -56,7 +56,8 @@ RT_NODISCARD rt_err sh_history_first_record(struct ps_store *store, uint32_t sha
 struct sh_history_place {
 	uint32_t shard;
 	uint32_t mark;
-	/* The term's first offset, and the last offset known to be in the term. */
+	/* The first offset of the Raft term that the mark is for, and the last offset known to be
+	 * in that term. */
 	uint64_t first, upto;
 };
 struct sh_history_read {
@@ -66,11 +67,12 @@ struct sh_history_read {
 	rt_err err;
 	struct rt_errinfo info;
 };
-/* Adds an offset to the marks that `read` will load from the log. Call it after sh_history_mark
- * returned SH_HISTORY_UNREAD. */
+/* Makes `read` also load from the log the history mark of this shard and offset. Call it after
+ * sh_history_mark returned SH_HISTORY_UNREAD. */
 void sh_history_want(
 	struct sh_history *history, struct sh_history_read *read, uint32_t shard, uint64_t offset);
-/* Caches the marks that the finished read has found, and frees the read's list of offsets. */
+/* Caches the history marks (proto/position.h) that `read` has loaded from the log, and frees its
+ * list of offsets. */
 void sh_history_learn(struct sh_history *history, struct sh_history_read *read);
 
 #endif

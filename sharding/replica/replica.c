@@ -8,7 +8,9 @@
 #include "runtime/base/assert.h"
 #include "sharding/replica/replica_core.h"
 
-#define SETS_MAX 16u   /* membership changes kept above the floor; compaction keeps half */
+/* most membership changes in the uncompacted part of the Raft core's log; a compaction keeps
+ * half */
+#define SETS_MAX 16u
 #define QUIET_MS 2000u /* a fully applied log is idle after this long, and its cache is freed */
 #define MARK_MS  500u  /* after this long without appends, the commit index is stored */
 
@@ -34,8 +36,8 @@ static void on_role(struct sh_replica *replica, const struct sh_out *out)
 {
 	if (out->role.role == SH_LEADER) {
 		replica->known_leader = out->role.leader;
-		/* maybe_lead tells the owner, once the first entry of the term is committed and
-		 * durable. */
+		/* maybe_lead reports the leadership to the replica's owner later, once the first
+		 * entry of the term is committed and durable. */
 		return;
 	}
 	bool changed = replica->led || out->role.leader != replica->known_leader;
@@ -53,7 +55,7 @@ static rt_err on_removed(struct sh_replica *replica)
 	struct sh_mark mark = {.state = SH_MARK_REMOVED};
 	rt_err err = sh_replica_write_mark(replica, &mark);
 	replica->disk.tombstone = replica->disk.written;
-	/* The core has already reported that it has no leader. */
+	/* The Raft state machine has already reported that it has no leader. */
 	replica->state = SH_REPLICA_REMOVED;
 	return err;
 }
@@ -311,9 +313,10 @@ static rt_err recv_append(struct sh_replica *replica, const struct sh_message *m
 	return err;
 }
 
-/* Passes a message without records to the core. An INSTALL or REMOVED notice may instead be held
- * back while the logs are compared (divergence.h). The FETCH needs no retry timer, because the
- * leader repeats its notice. */
+/* Passes a message without records to the Raft core. An INSTALL or REMOVED message, which makes the
+ * core discard the log, may instead be held back while a FETCH gets a record from the leader to
+ * compare the logs (divergence.h). The FETCH needs no retry timer, because the leader repeats its
+ * message. */
 static rt_err recv_plain(struct sh_replica *replica, const struct sh_raft_message *head)
 {
 	const uint64_t index =

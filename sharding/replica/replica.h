@@ -46,7 +46,7 @@ struct sh_write {
 struct sh_replica_read {
 	uint64_t from, upto;
 	uint32_t max_bytes, max_count;
-	bool several; /* the port may read a multiple of max_bytes and max_count */
+	bool several; /* the port may raise max_bytes and max_count by a common factor */
 	void *ticket; /* identifies the read; pass it to sh_replica_read_done */
 };
 
@@ -54,8 +54,8 @@ typedef bool sh_scan_fn(void *arg, uint64_t index, struct rt_bytes record);
 
 struct sh_replica_port {
 	/* ---- the log ---- */
-	/* Adds a write to the batch of the current turn, in order. If it returns an error, the
-	 * replica ends. */
+	/* Appends a write to the batch of the shard thread's current loop iteration; writes keep
+	 * their order. If it returns an error, the replica stops for good. */
 	rt_err (*write)(void *arg, const struct sh_write *write);
 	/* Starts an asynchronous read of the log, which ends with sh_replica_read_done. If it
 	 * returns RT_E_FULL, the replica retries at the next tick. */
@@ -74,8 +74,9 @@ struct sh_replica_port {
 	 * valid only during the call. */
 	void (*send)(void *arg, const struct sh_message *message);
 	/* ---- the owner ---- */
-	/* Returns the secret that seeds the `random` of the shard's commands: two 64-bit words for
-	 * the first record of a term (control_record.h). The callback may be NULL. */
+	/* Returns the shard's secret: two 64-bit words that seed the value `random` which commands
+	 * get. A new leader writes the secret into the first record of its term (control_record.h).
+	 * The callback may be NULL. */
 	const uint64_t *(*secret)(void *arg);
 	/* Reports that this node now leads the shard. The log ends at index `last`, and all of it
 	 * is committed. */
@@ -104,7 +105,8 @@ struct sh_replica_options {
 	uint32_t cache_bytes; /* limit of the record cache for peers; 0 means 1 MiB */
 	/* Commits between two restart markers (restart_mark.h); 0 means 4,096. */
 	uint32_t mark_every;
-	/* Term changes that the core keeps before it compacts; 0 means 128. */
+	/* How many term changes in the log the Raft core remembers before it compacts its list of
+	 * them; 0 means 128. */
 	uint32_t runs_max;
 	/* Output queue shared by the thread's replicas; empty between calls. */
 	struct sh_out_queue *queue;
@@ -132,11 +134,11 @@ RT_NODISCARD rt_err sh_replica_recv(
 	struct sh_replica *replica, uint64_t now_ms, const struct sh_message *message);
 
 /* Proposes records to Raft: assigns their indexes, from *out_first on, and caches copies for the
- * peers. The owner has already put the records into this turn's batch, where they count as one
- * write.
+ * peers. The caller has already put the records into the write batch of this event loop iteration,
+ * where together they count as one write (see sh_replica_written).
  *
  * Returns RT_E_FENCED unless port->lead has reported leadership, and RT_E_AGAIN during a leadership
- * transfer. After any error the owner must remove the records from the batch. */
+ * transfer. After any error the caller must remove the records from the batch. */
 RT_NODISCARD rt_err sh_replica_propose(struct sh_replica *replica, const struct rt_bytes *records,
 	uint32_t count, uint64_t *out_first);
 /* Proposes a membership change, with the rules and errors of sh_raft_propose_members. The
@@ -146,7 +148,8 @@ RT_NODISCARD rt_err sh_replica_propose_members(
 RT_NODISCARD rt_err sh_replica_transfer(struct sh_replica *replica, uint64_t now_ms, uint64_t node);
 /* Sets whether this node lags too much to be made leader (sh_raft_set_behind). */
 void sh_replica_set_behind(struct sh_replica *replica, bool behind);
-/* Sets whether this node wants prompt notice of commits (sh_raft_set_listens). */
+/* Sets whether this node, as a follower, wants the leader to tell it promptly when the commit index
+ * advances (sh_raft_set_listens). */
 void sh_replica_set_listens(struct sh_replica *replica, bool listens);
 /* Asks `node`, the reported leader, whether this node was removed from the group
  * (sh_raft_ask_removed). */

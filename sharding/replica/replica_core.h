@@ -42,15 +42,16 @@ struct sh_replica_disk {
 	/* Number of the write that records this node's removal from the group; 0 if it is durable
 	 * or there is none. */
 	uint64_t tombstone;
-	/* A ring of the log writes that are not durable yet. Each covers the entries up to `index`;
-	 * `generation` is the core's count of truncations at that write. */
+	/* A ring of the log writes that are not durable yet. Write number `written` covers the
+	 * entries up to `index`; `generation` is how often the Raft state machine had truncated its
+	 * log at that write. */
 	struct sh_stored {
 		uint64_t written, index, generation;
 	} stores[SH_STORES];
 	uint8_t store_head, store_count;
 };
 
-/* Messages that wait until term and vote are durable: sender.c. */
+/* A Raft message that sender.c holds back until this node's term and vote are durable. */
 struct sh_parked_message {
 	uint64_t hard; /* the message is sent once the write with this number is durable */
 	struct sh_raft_message head;
@@ -87,13 +88,14 @@ struct sh_replica {
 
 	uint64_t now;
 	enum sh_replica_state state;
-	bool led; /* port->lead was called in this term */
+	bool led; /* port->lead has told the owner that this replica leads the current term */
 	struct sh_replica_disk disk;
-	/* Committed and durable up to this index, as reported to the owner. */
+	/* The log is committed and durable up to this index, as last reported through
+	 * port->committed. */
 	uint64_t applied;
 	uint64_t marked;       /* index of the newest restart marker */
 	uint64_t appended_at;  /* when the newest entry was written */
-	uint64_t known_leader; /* the leader that the owner knows */
+	uint64_t known_leader; /* the leader that was last reported through the port */
 	uintptr_t ticket;      /* ticket of the newest read from the log */
 
 	const struct rt_bytes *records; /* records of the message or proposal being handled */
@@ -121,12 +123,14 @@ static inline bool sh_replica_inert(const struct sh_replica *replica)
 	return replica->state != SH_REPLICA_RUNS;
 }
 /* Starts to read the records from..upto for a peer: at most SH_PIECE_RECORDS or, with `several`, a
- * multiple of that. Returns the read's ticket, or NULL if it cannot start now. A ticket is a
- * number, not a pointer, so a read that completes after its requester is gone matches nothing. */
+ * multiple of that. Returns a ticket that identifies the read, or NULL if it cannot start now. The
+ * ticket is a number cast to void *, so it cannot dangle: if the requester is gone when the read
+ * completes, the ticket matches no request. */
 void *sh_replica_read_log(struct sh_replica *replica, uint64_t from, uint64_t upto, bool several);
 
 /* ---- replica_write.c ---- */
-/* Passes a write to the port, and counts it. */
+/* Starts a disk write through the callback replica->port->write. If the write is accepted,
+ * increments replica->disk.written, the number of writes started. */
 RT_NODISCARD rt_err sh_replica_write(struct sh_replica *replica, const struct sh_write *write);
 RT_NODISCARD rt_err sh_replica_write_mark(struct sh_replica *replica, const struct sh_mark *mark);
 /* Writes a restart marker for the core's current state. */
@@ -138,8 +142,9 @@ RT_NODISCARD rt_err sh_replica_append(struct sh_replica *replica, const struct s
 RT_NODISCARD rt_err sh_replica_stored(struct sh_replica *replica);
 
 /* ---- restore.c ---- */
-/* Initialises an empty core that keeps only the settings, term, vote and vote floor of `old`, and
- * the initial members. */
+/* Initialises an empty Raft core with the initial members. From `old` it keeps only the settings,
+ * term, vote and vote_floor (the last entry of a discarded log, which still counts when the node
+ * votes). */
 RT_NODISCARD rt_err sh_replica_blank(struct sh_replica *replica, const struct sh_raft *old);
 /* Frees the replica's transient memory: held-back messages, installs and the cache. */
 void sh_replica_forget(struct sh_replica *replica);

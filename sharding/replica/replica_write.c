@@ -95,7 +95,8 @@ rt_err sh_replica_append(struct sh_replica *replica, const struct sh_out *out)
 		sh_cache_cut(&replica->cache, from);
 	}
 	switch (out->append.source) {
-	case SH_FROM_PROPOSAL: /* the owner has already put the records into the batch */
+	/* The code that proposed the records has already put them into the write batch. */
+	case SH_FROM_PROPOSAL:
 		for (uint32_t i = 0; i < out->append.count; i++) {
 			sh_cache_push(&replica->cache, from + i, replica->records[i]);
 		}

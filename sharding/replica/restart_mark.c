@@ -9,7 +9,7 @@
 #include "runtime/base/hash.h"
 
 #define VERSION    1u
-#define HEAD_BYTES 46u /* size of the fields before the base set */
+#define HEAD_BYTES 46u /* size of the marker's fields before the first membership set */
 #define HASH_BYTES 8u
 #define RUN_BYTES  16u
 #define COUNT_MAX  65535u

@@ -33,7 +33,7 @@ enum sh_mark_state {
 struct sh_mark {
 	enum sh_mark_state state;
 	uint64_t floor, floor_term;
-	/* Index up to which the marker describes the log; at least the floor. */
+	/* Log index up to which this restart marker describes the log; at least `floor`. */
 	uint64_t mark;
 	/* End of a log that this node discarded; it votes only for logs at least as up to date. */
 	struct sh_raft_entry_id vote_floor;
@@ -56,8 +56,8 @@ void sh_mark_hard_encode(uint64_t term, uint64_t vote, uint8_t out[SH_HARD_BYTES
 RT_NODISCARD rt_err sh_mark_hard_decode(
 	struct rt_bytes bytes, uint64_t *out_term, uint64_t *out_vote);
 
-/* Fills *out with a marker in state NORMAL that describes the core's log up to index `mark`. *out
- * borrows the core's runs and sets. */
+/* Fills *out with a restart marker in state NORMAL that describes the Raft core's log up to index
+ * `mark`. *out borrows the core's lists of terms (`runs`) and of membership changes (`sets`). */
 void sh_mark_of(const struct sh_raft *raft, uint64_t mark, struct sh_mark *out);
 /* Encodes the marker into a malloc'd buffer, which the caller frees. */
 RT_NODISCARD rt_err sh_mark_encode(const struct sh_mark *mark, struct rt_bytes *out);
@@ -69,9 +69,11 @@ RT_NODISCARD rt_err sh_mark_with_amnesia(struct rt_bytes row, struct rt_bytes *o
 /* Durably marks all replicas of the store as having lost data (sh_mark_with_amnesia). The store's
  * writer must not be running yet. */
 RT_NODISCARD rt_err sh_mark_store_amnesia(struct ps_store *store, struct rt_errinfo *info);
-/* Returns the term at an index, or at the nearest index that the marker describes. */
+/* Returns the Raft term of the entry at `index`. If the restart marker does not cover that index,
+ * returns the term at the nearest index that it covers. */
 uint64_t sh_mark_term_at(const struct sh_mark *mark, uint64_t index);
-/* Returns true if a replica's stored rows show that the term at this index cannot be `term`. */
+/* Returns true if the replica's stored Raft metadata shows that the log entry at `index` cannot
+ * have the term `term`. */
 bool sh_mark_contradicts(struct ps_store *store, uint32_t shard, uint64_t index, uint64_t term);
 void sh_mark_clear(struct sh_mark *mark); /* frees the memory from sh_mark_decode */
 

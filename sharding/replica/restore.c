@@ -12,10 +12,11 @@
 struct scan {
 	struct sh_replica *replica;
 	uint64_t next; /* index of the next expected record */
-	/* The last index that the restart marker covers; only its term is checked. */
+	/* The last index that the restart marker covers. Of the record at this index, only the term
+	 * is checked. */
 	uint64_t check;
 	uint64_t term;  /* term of the records that are not passed to the core yet */
-	uint32_t count; /* number of those records */
+	uint32_t count; /* number of records of `term` that are not passed to the Raft core yet */
 	rt_err err;
 };
 
@@ -87,8 +88,8 @@ static rt_err restore_give(
 	return RT_OK;
 }
 
-/* Passes the entries that the marker describes to the core, with one call for each range between
- * two changes of term or membership. */
+/* Passes the log entries that the restart marker describes to the Raft state machine, with one call
+ * for each range between two changes of term or membership. */
 static rt_err give_marked(struct sh_replica *replica, const struct sh_mark *mark)
 {
 	uint64_t at = mark->floor + 1;
@@ -280,9 +281,9 @@ rt_err sh_replica_open(
 		sh_replica_close(replica);
 		return err;
 	}
-	/* Record the restored commit index as already known. Otherwise it would count as a new
-	 * commit, which is taken as proof that the replica no longer conflicts with its leader
-	 * (divergence.h). */
+	/* Tell the divergence check (divergence.h) that the commit index from disk is not new. That
+	 * check takes a rising commit index as proof that the replica's log no longer conflicts
+	 * with its leader's. */
 	if (replica->divergence != NULL && replica->raft.commit > replica->divergence->committed) {
 		replica->divergence->committed = replica->raft.commit;
 	}

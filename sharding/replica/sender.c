@@ -6,7 +6,9 @@
 #include "runtime/base/array.h"
 #include "sharding/replica/replica_core.h"
 
-#define PARKED_MAX 256u /* more than one election needs; further messages are dropped */
+/* Most messages held back until term and vote are durable; further messages are dropped. One
+ * election needs fewer. */
+#define PARKED_MAX 256u
 
 /* A lagging peer, whose next records are not in the cache, and the log records read for it. */
 struct sh_lag {
@@ -15,8 +17,9 @@ struct sh_lag {
 	uint64_t first; /* index of records[0] */
 	struct rt_bytes *records;
 	uint32_t count;
-	void *ticket;     /* identifies the read in flight */
-	uint64_t applied; /* replica->applied when that read began */
+	void *ticket; /* identifies the read in flight */
+	/* the value of replica->applied when the last log read for this peer began */
+	uint64_t applied;
 	/* The peer is less than one read (SH_PIECE_RECORDS) behind `applied`. It then gets all
 	 * later records from the cache, however many there are. With more reads it might never
 	 * catch up, because under load more records arrive during a read than the read returns. */
@@ -104,7 +107,8 @@ static void empty_lag(struct sh_lag *lag)
 	lag->count = 0;
 }
 
-/* Frees the entries of lagging peers that are idle, or that are no longer members. */
+/* Frees the state kept for a lagging peer (struct sh_lag) once it is unused, or the peer has left
+ * the group. */
 static void sender_sweep(struct sh_replica *replica)
 {
 	const struct sh_members *members = &sh_raft_members(&replica->raft)->members;
@@ -259,8 +263,9 @@ static void sender_used(struct sh_replica *replica, uint64_t node, uint64_t last
 	}
 }
 
-/* Fills the core's APPEND (`offer`) with records, and sends it. While term and vote are not
- * durable, it reports 0 records as sent, and the core repeats the APPEND once they are durable. */
+/* Fills an APPEND from the Raft state machine (`offer`) with records, and sends it. While term and
+ * vote are not durable, sends nothing and reports 0 records as sent; the state machine repeats the
+ * APPEND once they are durable. */
 static rt_err send_offer(struct sh_replica *replica, const struct sh_raft_message *offer)
 {
 	struct rt_bytes records[SH_MESSAGE_RECORDS];

@@ -26,14 +26,19 @@
 #include "sharding/recover/catalog_rows.h"
 #include "sharding/services/release_check.h"
 
-#define READ_MS     500u   /* read timeout; clients give up on a node after 1 s of silence */
-#define DECLARE_MS  1500u  /* timeout of each call; shorter than a shutdown waits */
-#define HELLO_MS    5000u  /* how long workers wait for a hello's response */
-#define SLOW_MS     3000u  /* a check that takes longer may outlast the worker's wait */
+#define READ_MS     500u /* read timeout; clients give up on a node after 1 s of silence */
+/* The timeout of each call that declares a worker's types. It is shorter than the time for which a
+ * shutdown waits for calls. */
+#define DECLARE_MS  1500u
+#define HELLO_MS    5000u /* how long workers wait for a hello's response */
+/* a release check that takes longer may end after the worker has stopped waiting */
+#define SLOW_MS     3000u
 #define REMEMBER_MS 15000u /* how long the result of a slow check is kept */
 #define TICK_MS     1000u
-#define QUIET_TICKS 30u    /* ticks between reads while the meta group's log is unchanged */
-#define CHECK_MS    60000u /* by this time a check has ended, or its job has failed */
+#define QUIET_TICKS 30u /* ticks between reads while the meta group's log is unchanged */
+/* how long a slow release check that has not ended is remembered; by then it has ended, or its job
+ * has failed */
+#define CHECK_MS    60000u
 /* The catalog shows clients one release of a type. After this many ticks without a worker for that
  * release, it shows one that has workers. */
 #define GONE_TICKS  5u
@@ -42,27 +47,32 @@ struct catalog_job {
 	struct ac_call call; /* must be first: cast to the job */
 	struct sh_node *node;
 	struct ac_catalog_read read;
-	struct rt_bytes payload; /* payload of the last write; malloc'd */
+	struct rt_bytes payload; /* payload of the job's last command to the catalog; malloc'd */
 	bool stale;
 	const struct ac_type *const *types; /* the types that are left to declare */
 	size_t count;
 	struct rt_bytes by; /* name of the token that sent the hello */
 	uint64_t since_ms;  /* when the hello came */
-	bool writing;       /* all types have passed their checks */
-	/* For each type of the hello: whether it passed its check, and which release was current
-	 * then. */
+	/* all types have passed their checks, so their catalog entries may be written */
+	bool writing;
+	/* For each type that the worker's Hello declares: whether it passed its check, and which
+	 * release of the type was current at that check. */
 	struct catalog_verdict {
 		bool passed;
 		const struct ac_release *against;
 	} * verdicts;
-	struct sh_check_ticket ticket; /* held from the job's first check to its end */
-	uint64_t entries;              /* the catalog's length when the job chose its next step */
-	const struct ac_type *show;    /* a release to record again, so that clients see it */
-	const struct ac_type *drop;    /* a release to drop */
-	const struct ac_type *retire;  /* a release whose snapshots are to be retired */
+	/* the job's place in the queue that limits concurrent release checks; held from its first
+	 * check until the job ends */
+	struct sh_check_ticket ticket;
+	uint64_t entries; /* the catalog's length when the job chose its next step */
+	/* a release to enter into the catalog again, so that it becomes the shown one */
+	const struct ac_type *show;
+	const struct ac_type *drop;   /* a release to drop */
+	const struct ac_type *retire; /* a release whose stored snapshots are to be invalidated */
 	uint32_t retirements;
-	/* The catalog's length at the start of the last pass that stopped every shard from serving
-	 * the built-in example whose name the type takes (example_names.h). */
+	/* If the worker's type has the name of a built-in example, all shards must first stop
+	 * serving that example (example_names.h). This is the catalog's length at the start of the
+	 * last pass over the shards that achieved that. */
 	uint64_t fenced_at;
 	const Troupe__Work__Hello *hello;
 	struct sh_check check; /* the most recent check */
@@ -89,7 +99,8 @@ static struct rt_bytes catalog_name_of(const struct ac_type *type)
 /* ---- the workers of a type that are connected here ---- */
 struct present {
 	const struct ac_type *type;
-	const struct ac_type *other; /* a different declaration with the same name */
+	/* another declaration of `type`, which a connected worker runs; or NULL */
+	const struct ac_type *other;
 	bool same, recoded;
 };
 
@@ -383,8 +394,9 @@ static bool catalog_job_check(struct catalog_job *job, const struct ac_type *bef
 	return true;
 }
 
-/* Remembers a slow check's rejection for the worker's next hello, and expires an old result. Called
- * on the catalog's thread after each read. */
+/* If a release check has rejected a type so late that the worker may have stopped waiting, keeps
+ * that result for the worker's next hello. Also discards a kept result that is too old. Called on
+ * the catalog's thread after each read of the catalog. */
 static void catalog_job_remember(struct catalog_job *job)
 {
 	struct sh_slow_check *slow = &job->node->catalog.check;
@@ -476,8 +488,9 @@ static enum ac_catalog_state catalog_job_advance(struct catalog_job *job)
 	return AC_CATALOG_SHOWN;
 }
 
-/* Returns false, and ends the job, if a built-in example cannot give up one of the types' names, or
- * the types would exceed a limit of the catalog. */
+/* Returns false, and fails the job, if one of the types to declare has the name of a built-in
+ * example that cannot be replaced (example_names.h), or if the types would exceed a limit of the
+ * catalog. */
 static bool catalog_job_fits(struct catalog_job *job)
 {
 	struct rt_errinfo info = {0};
@@ -493,8 +506,9 @@ static bool catalog_job_fits(struct catalog_job *job)
 	return true;
 }
 
-/* Returns true if a slow check has rejected any type of the hello. The worker must learn that
- * before its other types are checked again, which may take longer than the worker waits. */
+/* Returns true if a release check that outlasted an earlier hello (a worker's registration) has
+ * rejected a type of this hello. The worker must learn that before its other types are checked
+ * again, which may take longer than the worker waits. */
 static bool catalog_job_was_rejected(const struct catalog_job *job)
 {
 	const struct sh_slow_check *slow = &job->node->catalog.check;
@@ -557,7 +571,8 @@ static bool catalog_job_is_entered(
 }
 
 /* Returns true if the job should write a catalog entry that invalidates the type's snapshots. That
- * entry repeats the release that clients see, so an older node reads it as a plain repetition. */
+ * entry declares again the release that clients see, so an older node reads it as a repeated
+ * declaration that changes nothing. */
 static bool catalog_job_may_retire(struct catalog_job *job)
 {
 	const struct ac_registry *registry = job->node->registry;
@@ -590,7 +605,9 @@ static void catalog_job_has_read(struct ac_call *call)
 	}
 	struct rt_thread *thread = node_catalog_thread(node);
 	bool again = ac_catalog_read_end(node->registry, &job->read, call->out.payload, job->stale);
-	RT_ASSERT(rt_thread_self() == thread); /* the catalog's thread owns the call's shard */
+	/* This callback runs on the catalog's thread, which owns the shard that the call has
+	 * read. */
+	RT_ASSERT(rt_thread_self() == thread);
 	sh_catalog_rows_save(rt_thread_data(thread), node->registry);
 	catalog_job_remember(job);
 	job->entries = ac_catalog_count(node->registry);

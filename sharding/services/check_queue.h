@@ -44,8 +44,8 @@ void sh_check_queue_done(struct sh_check_queue *queue);
  * once on another thread. Returns RT_E_FULL if too many tickets wait. */
 RT_NODISCARD rt_err sh_check_queue_enter(
 	struct sh_check_queue *queue, struct sh_check_ticket *ticket);
-/* Removes a running ticket from the queue, and calls `retry` of every waiting ticket. Does nothing
- * if the ticket is not running. */
+/* Ends the check that `ticket` was allowed to run: removes the ticket from the queue, and calls
+ * `retry` of every waiting ticket. Does nothing if the ticket's check is not running. */
 void sh_check_queue_leave(struct sh_check_queue *queue, struct sh_check_ticket *ticket);
 
 #endif

@@ -95,7 +95,8 @@ static bool entities_part_read(struct entities_page *page, struct sh_fanout_part
 	if (found != NULL && (found->n_hits == 0 || found->hits[0]->seq > 0)) {
 		return true;
 	}
-	/* An older release has no searches, has a lower limit, or returns no sequence numbers. */
+	/* These codes mean that the leader runs an older Troupe, which has no searches (NOT_FOUND),
+	 * has a lower limit (BAD_REQUEST), or returns no sequence numbers (OK). */
 	bool older = out->code == TROUPE__CODE__CODE_OK ||
 		     out->code == TROUPE__CODE__CODE_NOT_FOUND ||
 		     out->code == TROUPE__CODE__CODE_BAD_REQUEST;

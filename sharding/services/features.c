@@ -1,6 +1,6 @@
 /* features.c - the node's side of the feature gate (cluster/version.h). The node learns the
- * cluster's feature level from the tables, records it in its store, and refuses to run if its build
- * supports less. */
+ * cluster's feature level from the ClusterTable that the coordinator sends, records it in its
+ * store, and refuses to run if its build supports only a lower level. */
 #include "actors/catalog/features.h"
 
 #include "actors/entity/event_versions.h"

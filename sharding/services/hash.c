@@ -9,7 +9,7 @@
 #include "sharding/node/node_core.h"
 
 struct hash_walk {
-	struct ps_job job; /* must be first: cast to the walk */
+	struct ps_job job; /* must be first: a pointer to it is cast to struct hash_walk */
 	struct rt_post begin;
 	struct sh_node *node;
 	struct ac_call *call;

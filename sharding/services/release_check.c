@@ -40,7 +40,9 @@ struct search {
 	uint64_t end_ms;
 	struct rt_bytes payload; /* payload of the current call; malloc'd */
 	size_t listing;
-	uint32_t fenced; /* for SH_CHECK_FENCE: number of shards asked so far */
+	/* for SH_CHECK_FENCE: number of shards asked so far to append a fence record
+	 * (example_names.h) */
+	uint32_t fenced;
 	char pid[PR_TYPE_MAX + 16];
 	/* Messages that the new release may misread; `events` is indexed like the events of
 	 * `before`. */
@@ -207,7 +209,8 @@ static bool search_event(struct search *search, const struct pr_event *event)
 	return true;
 }
 
-/* Ends a search that has timed out with events unread, and reports a possible incompatibility. */
+/* Ends a search of the stored events that has timed out before reading them all. Reports a possible
+ * incompatibility, since the unread events may hold one. */
 static void search_give_up(struct search *search)
 {
 	const struct sh_check *check = &search->check;

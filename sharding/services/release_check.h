@@ -22,10 +22,10 @@ enum sh_check_goal {
 	/* Test whether the type's first event is in another encoding (JSON or protobuf) than
 	 * `reader` uses. */
 	SH_CHECK_ENCODING,
-	SH_CHECK_ANY, /* find any event of the type of `before` */
-	/* Make every shard stop serving the built-in example whose name `reader` takes, by
-	 * appending a fence record (example_names.h), or find a shard whose leader has events of
-	 * the type. */
+	SH_CHECK_ANY, /* find any stored event of the aggregate type that `before` declares */
+	/* Prepare for `reader` to take over a built-in example's type name: append a fence record
+	 * to every shard, which stops the example from writing there (example_names.h), or else
+	 * find a shard whose leader already has events of the type. */
 	SH_CHECK_FENCE
 };
 
@@ -38,7 +38,9 @@ enum sh_check_result {
 struct sh_check {
 	enum sh_check_goal goal;
 	const struct ac_type *reader, *before;
-	uint64_t mark; /* for SH_CHECK_FENCE: the catalog length to write into each fence record */
+	/* for SH_CHECK_FENCE: the catalog's length, to write into the record by which each shard
+	 * stops serving a built-in example's type (example_names.h) */
+	uint64_t mark;
 	/* Programming language for which to word the advice, borrowed until `done`; NULL for no
 	 * advice. */
 	const char *language;

@@ -86,8 +86,8 @@ static void request_checked(void *arg, enum sh_check_result result, const char *
 	request_end(request);
 }
 
-/* Checks the next release to drop against the newest release that stays, or responds if none is
- * left. */
+/* Continues a request to drop releases: checks that the newest remaining release can read the
+ * events of the next release to drop. Responds to the call once no release is left to drop. */
 static void request_go_on(struct request *request)
 {
 	const struct ac_release *stays = NULL;

@@ -26,11 +26,14 @@
 #include "runtime/base/text.h"
 #include "sharding/node/node_core.h"
 
-#define PATIENCE_MS 3000u /* timeout of a round, and the time limit for starting new rounds */
+/* Timeout of one round of parallel calls to the shards. A listing also starts no new round once it
+ * has run this long. */
+#define PATIENCE_MS 3000u
 #define ROUNDS_MAX  64u
 #define LIMIT_USUAL 100u
 #define LIMIT_MAX   1000u
-#define PAGE_BYTES  (128u * 1024u) /* as JSON, a page is several times as large */
+/* size limit of a page of runs; as JSON it is several times as large */
+#define PAGE_BYTES  (128u * 1024u)
 
 struct listing {
 	struct ac_call registry; /* must be first: cast to the listing */
@@ -145,9 +148,10 @@ static void listing_miss(struct listing *listing, const struct pr_answer *out)
 		listing_keep_text(listing, text, strlen(text));
 }
 
-/* Adds the runs of the cursor's shard to the page, if they fit. Returns true if the cursor has
- * moved on to the next shard. Of the shards asked together, the first was asked for no more runs
- * than fit, so only its bytes can exceed the page. */
+/* Adds the runs in the response `out`, from the shard at the listing's cursor, to the page if they
+ * fit. Returns true if the cursor has moved on to the next shard. Several shards are asked at once.
+ * The first is asked for no more runs than fit, so its runs can exceed only the page's byte limit,
+ * not its count. */
 static bool listing_take(struct listing *listing, const struct pr_answer *out)
 {
 	Troupe__Runs__Listing *page = &listing->page;
@@ -227,7 +231,8 @@ static void listing_continue(struct listing *listing)
 		.type = listing->call->in.type,
 		.name = listing->call->in.name,
 		.payload = pr_pack(&ask.base),
-		/* The shard checks these permissions against the entity. */
+		/* Pass on the token's name and permissions (in `position`, see runs.h), which the
+		 * shard checks against each run's entity. */
 		.by = listing->call->in.by,
 		.position = listing->call->in.position,
 		.trace.maker = PR_TRACE_NODE};
@@ -276,7 +281,8 @@ static int listing_compare_names(const void *left, const void *right)
 	return strcmp(*(char *const *)left, *(char *const *)right);
 }
 
-/* A process manager that has moved from workers into the nodes may still be registered. */
+/* Removes duplicates from the sorted names. A process manager that has moved from workers into the
+ * nodes appears twice while its workers' registration remains. */
 static void listing_drop_repeated_names(struct listing *listing)
 {
 	size_t kept = 0;

@@ -58,8 +58,8 @@ static void answers_take(void *owner, const struct ac_call *call)
 	}
 }
 
-/* Asks all shards for their committed offsets or, with job->process, asks those that have reported
- * their offsets about that process manager. */
+/* Without job->process, asks all shards for their committed offsets. With it, asks for the status
+ * of that process manager's runs, in each shard that has reported its offset. */
 static void answers_ask(struct sh_sweep_job *job)
 {
 	Troupe__Runs__Ask ask = TROUPE__RUNS__ASK__INIT;

@@ -11,8 +11,8 @@
 
 /* ---- the log of erasures ---- */
 
-/* Sends a command to the log of erasures. The command id contains the sweep's id, so a repeated
- * call is logged once. */
+/* Sends a command to the built-in entity that logs erasures. The command id contains the sweep's
+ * id, so a retried erasure is logged only once. */
 static void erasure_send(struct sh_sweep_job *job, const ProtobufCMessage *message, uint64_t id,
 	ac_request_done *done)
 {
@@ -30,8 +30,9 @@ static void erasure_send(struct sh_sweep_job *job, const ProtobufCMessage *messa
 	rt_bytes_free(in.payload);
 }
 
-/* BAD_REQUEST means that the caller has reused an id for a second erasure. The job continues,
- * because the leaders ignore that id too. */
+/* Handles the response to the command that logs the erasure. BAD_REQUEST means that the caller has
+ * reused the id of an earlier erasure. The job still continues, because the shards' leaders also
+ * ignore a repeated id. */
 static void erasure_logged(void *job, const struct ac_call *call)
 {
 	if (call->out.code == TROUPE__CODE__CODE_OK ||
@@ -132,9 +133,10 @@ static ProtobufCBinaryData marks_pack(struct sh_sweep_job *job, const Troupe__Wo
 	return (ProtobufCBinaryData){troupe__work__type__pack(type, packed), packed};
 }
 
-/* Merges the type's markers of personal fields with those that earlier builds stored, and passes
- * any that this build no longer declares on to the leaders. Returns the row to store, or an empty
- * value. The row holds the whole declaration, which a restore needs to read the events. */
+/* Merges a C module's markers of personal fields for this type with those that earlier builds of
+ * the module stored. If this build lacks some of them, puts the merged markers into the sweep's
+ * request to the shard leaders. Returns the row to store, or an empty value. The row holds the
+ * type's whole declaration, which a restore needs to read the events. */
 static ProtobufCBinaryData marks_merge_stored(struct sh_sweep_job *job, const struct ac_type *type)
 {
 	const struct troupe_aggregate *aggregate = ac_type_aggregate(type);

@@ -16,10 +16,10 @@
 #include "runtime/base/hash.h"
 #include "sharding/services/sweep_job.h"
 
-#define UNNAMED        "-" /* database name for a projection whose package names none */
+#define UNNAMED        "-" /* database name for a projection whose SDK reports none */
 #define SCHEDULES_PAGE 1000u
-/* The most targets of schedules to list, so that they fit into one call beside the people to
- * erase. */
+/* The most entities with a schedule to list in a sweep's request, so that they fit into one call
+ * together with the people to erase. */
 #define SCHEDULED_MAX  4000u
 
 static Troupe__Sweeps__Process *sweep_job_add_process(struct sh_sweep_job *job, const char *name,
@@ -157,8 +157,9 @@ static const char *sweep_position_in(
 		       : "";
 }
 
-/* Returns true if the sweep need not wait for this consumer. A projection can be rebuilt, so it
- * holds records back only while it is catching up. */
+/* Returns true if the sweep need not wait for this consumer to read the records that it removes. A
+ * projection can be rebuilt, so a sweep waits for it only while it is running, and so catching
+ * up. */
 static bool sweep_passes_over(
 	const struct sh_sweep_job *job, const Troupe__Sweeps__Process *process, const char *state)
 {
@@ -168,8 +169,9 @@ static bool sweep_passes_over(
 	return job->start.now && process->subscription != 0 && strcmp(state, "no worker") == 0;
 }
 
-/* Updates the consumers' positions from the listing. If the shard that stores a consumer's position
- * has not responded, the older position from its registry entry stays. */
+/* Updates the consumers' positions from the response to a List call. If the shard that stores a
+ * consumer's position has not responded, the older position from the consumer's registry entry
+ * stays. */
 static void sweep_job_take_outlets(void *owner, const struct ac_call *call)
 {
 	struct sh_sweep_job *job = owner;

@@ -51,18 +51,22 @@ struct sh_sweep_job {
 	struct sh_sweep_progress *progress; /* may be NULL */
 	bool has_meta_group;                /* the meta group is swept too */
 	struct ac_request *request;
-	void (*then)(struct sh_sweep_job *job); /* continues the job after a call to a table */
+	/* continues the job after its call to a key-value table in the meta group */
+	void (*then)(struct sh_sweep_job *job);
 	struct rt_arena arena;
 	Troupe__Sweeps__Start *given; /* the caller's request, if the command starts a sweep */
 	Troupe__Sweeps__Start start;  /* the request that is sent to the leaders */
 	struct ac_catalog_read catalog;
-	const Troupe__Consumer__Table *table;  /* the table that was read last */
-	const Troupe__Consumer__Table *owners; /* the deleted entities whose fields it erases */
-	/* index of the next row of `owners`, or of the next type */
+	const Troupe__Consumer__Table *table; /* the table that was read last */
+	/* the deleted entities whose personal fields in other entities the job erases */
+	const Troupe__Consumer__Table *owners;
+	/* Loop cursor: the index of the next row of `owners`, or of the next aggregate type. */
 	size_t next;
 	size_t process_cap, scheduled_cap;
-	size_t checkpoints;   /* index in start.processes of the next checkpoint to read */
-	uint64_t owner_count; /* for the query Removals: deleted entities with fields to erase */
+	size_t checkpoints; /* index in start.processes of the next checkpoint to read */
+	/* For the query Removals: the number of deleted entities whose personal fields in other
+	 * entities are still to be erased. */
+	uint64_t owner_count;
 	/* The process manager that the shards are being asked about, and the index after it in
 	 * start.processes. */
 	Troupe__Sweeps__Process *process;
@@ -79,10 +83,12 @@ struct sh_sweeps {
 	struct sh_sweep_progress daily_progress, owners_progress;
 	uint64_t started_ms; /* wall-clock time of the node's start */
 	uint64_t swept_day, tried_day, retry_at_ms;
-	/* The meta group's last offset, and swept_day, at the last read of the table of deleted
-	 * entities (owners). Both are 0 while that table still lists fields to erase. */
+	/* The meta group's last offset, and swept_day, when the "owners" table was last read. That
+	 * table lists deleted entities whose personal fields in other entities must be erased. Both
+	 * are 0 while it still lists fields to erase, so that it is read again. */
 	uint64_t owners_offset, owners_day;
-	uint64_t owners_at_ms, marks_at_ms; /* earliest start of the next job of each kind */
+	/* the earliest times at which the jobs `owners` and `marks` may start again */
+	uint64_t owners_at_ms, marks_at_ms;
 	uint32_t owners_failures;
 };
 
@@ -115,7 +121,8 @@ void *sh_sweep_job_state(struct sh_sweep_job *job, const struct ac_call *call,
 void sh_sweep_job_call_table(struct sh_sweep_job *job, const char *id,
 	const Troupe__Consumer__Row *row, void (*then)(struct sh_sweep_job *job));
 void sh_sweep_job_reply(struct sh_sweep_job *job, const ProtobufCMessage *message);
-/* Sends job->start to the leaders, or asks for their status if it has no id. */
+/* Sends the request job->start to the shards' leaders. If job->start has no sweep id, asks the
+ * leaders for their sweep status instead. */
 void sh_sweep_job_ask_shards(struct sh_sweep_job *job);
 
 /* Each of these functions starts one stage of the job; the later stages follow by themselves. */
@@ -126,8 +133,8 @@ void sh_sweep_job_read_answered(struct sh_sweep_job *job);
 
 /* ---- sweep_erasures.c ---- */
 
-/* Adds the personal-field markers of this node's C modules to the table of markers. A job without a
- * call ends after this stage. */
+/* Stores in the cluster's table of markers which fields this node's C modules declare as personal.
+ * A job that no client has requested (its `call` is NULL) ends after this stage. */
 void sh_sweep_job_store_marks(struct sh_sweep_job *job);
 /* Handles the command Conclude, which logs the outcome of an erasure or a redaction. Returns false,
  * with the call failed, if it is invalid. */

@@ -49,8 +49,9 @@ static void daily_tick(struct sh_sweeps *sweeps, uint64_t now_ms, uint64_t wall_
 
 /* ---- deleted owners ---- */
 
-/* Removes the deleted entities whose fields the sweep has erased from their table, last row first.
- * `call` is the previous removal, or NULL. */
+/* The table AC_OWNERS_ID lists deleted entities whose personal fields in other entities are still
+ * to be erased. Removes the rows that this sweep has dealt with, one per call and last row first.
+ * `call` is the completed removal of the previous row, or NULL at the start. */
 static void owners_remove_row(void *owner, const struct ac_call *call)
 {
 	struct sh_sweep_job *job = owner;
@@ -64,9 +65,9 @@ static void owners_remove_row(void *owner, const struct ac_call *call)
 		&job->sweeps->port, &job->request, AC_OWNERS_ID, &row.base, owners_remove_row, job);
 }
 
-/* Handles the leaders' reports on a sweep that erases the fields of deleted entities. An incomplete
- * sweep is retried with backoff, because each attempt reads the whole store. An alert names what
- * was left. */
+/* Handles the shard leaders' reports on a sweep that erases deleted entities' personal fields in
+ * other entities. An incomplete sweep is retried with backoff, because each attempt reads the whole
+ * store. An alert names what was not erased. */
 static void owners_reported(struct sh_sweep_job *job, bool has_ended)
 {
 	struct sh_sweeps *sweeps = job->sweeps;
@@ -85,9 +86,9 @@ static void owners_reported(struct sh_sweep_job *job, bool has_ended)
 	sh_sweep_job_free(job);
 }
 
-/* Starts a sweep that erases the personal fields which the table's deleted entities (owners) have
- * in other entities. The sweep's id is a hash of the rows' keys, so the next tick finds the same
- * sweep again. */
+/* Receives the table of deleted entities ("owners"), and starts a sweep that erases their personal
+ * fields in other entities. The sweep's id is a hash of the rows' keys, so the next tick finds the
+ * same sweep again. */
 static void owners_take_table(void *owner, const struct ac_call *call)
 {
 	struct sh_sweep_job *job = owner;
@@ -165,8 +166,8 @@ static void marks_reported(struct sh_sweep_job *job, bool has_ended)
 	sh_sweep_job_free(job);
 }
 
-/* Stores which fields the C modules declare as personal, once after each start, because the next
- * build may no longer declare some. */
+/* Stores which event fields the C modules declare as personal, once after each start of the node. A
+ * later build of a module may lack a declaration that its stored events still need. */
 static void marks_tick(struct sh_sweeps *sweeps, uint64_t now_ms)
 {
 	const struct ac_registry *registry = sweeps->node->registry;

@@ -40,8 +40,9 @@ static Troupe__Timers__Missed *fanout_explain(struct ac_call *call, uint32_t sha
 	return missed;
 }
 
-/* Takes the item that sorts first among those that the shards have left. Returns NULL if there is
- * none, or if a shard may have an earlier item than those it returned. */
+/* One step of merging the shards' sorted listings: takes the smallest item that is not taken yet.
+ * Returns NULL if there is none, or if a shard's listing is used up while that shard has more
+ * items, which might sort earlier. */
 static Troupe__Timers__Item *fanout_take_first(const struct sh_fanout *shards)
 {
 	struct sh_fanout_part *first = NULL;

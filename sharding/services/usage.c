@@ -27,8 +27,10 @@ struct sh_usage {
 	struct ps_job job; /* must be first: cast to the struct */
 	struct rt_timer timer;
 	struct sh_node *node;
-	struct ac_calls calls;       /* nonempty exactly while the timer or the job runs */
-	uint64_t began_ms, ended_ms; /* start and end of the last slice */
+	/* the waiting calls; nonempty exactly while `timer` or `job` runs */
+	struct ac_calls calls;
+	/* when the last call's slice of records began and finished being counted */
+	uint64_t began_ms, ended_ms;
 	bool reading, stopped;
 
 	struct ps_usage *counts;

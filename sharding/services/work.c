@@ -54,7 +54,8 @@ static void greeting_welcome(const struct greeting *greeting)
 	}
 }
 
-/* Completes the call, whose response is set. The catalog keeps the session's types alive. */
+/* Completes the worker's hello call, whose response must be set, and frees the greeting. The
+ * references to the declared types can be released, because the catalog holds its own. */
 static void greeting_free(struct greeting *greeting)
 {
 	for (size_t i = 0; i < AC_TYPES_MAX; i++) {
@@ -127,8 +128,8 @@ static rt_err greeting_check(struct greeting *greeting, struct rt_errinfo *info)
 	}
 	for (size_t i = 0; i < hello->n_types; i++) {
 		RT_TRY(greeting_check_name(greeting->node->registry, hello->types[i]->name, info));
-		/* Assume here that the type may take a built-in example's name; sh_catalog_declare
-		 * decides that later. */
+		/* Assume for now that the type may have the name of a built-in example's type;
+		 * sh_catalog_declare checks later whether it may take that name over. */
 		Troupe__Work__Type declared = *hello->types[i];
 		Troupe__Work__CatalogEntry entry = TROUPE__WORK__CATALOG_ENTRY__INIT;
 		entry.example = AC_EXAMPLE_TAKEN;

@@ -24,7 +24,9 @@
 #define SH_VERSION_MAX         3u
 #define SH_VERSION_COMPRESSION 2u /* the first version with compressed frames */
 #define SH_VERSION_CHECKSUMS   3u /* the first version whose frames have checksums */
-#define SH_VERSION_STAMPS      3u /* the first version whose nodes detect old copies (copies.h) */
+/* The first version whose nodes detect that they run on an old copy of their data directory
+ * (copies.h). */
+#define SH_VERSION_STAMPS      3u
 
 #define SH_HANDSHAKE_HEAD 8u
 #define SH_HANDSHAKE_MAX  4096u /* maximum bytes of a handshake, header included */
@@ -50,7 +52,7 @@ struct sh_handshake {
 	/* Supported protocol versions; in a welcome, min and max are both the chosen version. */
 	uint32_t version_min;
 	uint32_t version_max;
-	enum sh_lane lane; /* in a hello: the lane that the connection is for */
+	enum sh_lane lane; /* in a hello: the kind of traffic that the connection will carry */
 	/* In a hello: id of the node that the sender wants to reach. */
 	uint64_t target;
 	struct sh_identity who;        /* describes the sender; not set in a refusal */

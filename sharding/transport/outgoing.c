@@ -17,7 +17,8 @@ struct sh_outgoing_peer {
 		size_t size, cap;
 		bool due; /* the next flush sends this frame */
 		bool compress;
-		/* For a frame that only has messages to piggyback: when the first was added. */
+		/* For a frame whose messages only wait to be sent along with others: when the first
+		 * was added. */
 		uint64_t since_ms;
 	} frame[SH_OUTGOING_KINDS];
 };

@@ -37,7 +37,8 @@ struct way {
 struct sh_relay {
 	struct sh_relay_options options;
 	struct sh_wire wire;
-	_Atomic uint32_t relays_for; /* ticks for which this node still counts as a relay */
+	/* ticks for which this node still counts as relaying frames between other nodes */
+	_Atomic uint32_t relays_for;
 	_Atomic uint32_t count;
 	struct way *ways[WAYS_MAX]; /* only appended to, so that senders need no lock */
 };

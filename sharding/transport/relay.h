@@ -3,13 +3,15 @@
  *
  * A node that cannot connect to a member sends it probes through the other nodes. Once the member
  * has responded for a few ticks, it counts as reachable again, and all frames for it take that
- * route, each on its lane. So Raft, calls, feeds and reports need not know about broken links.
+ * route, each on its usual lane (the connection for one kind of traffic). So Raft, calls, feeds and
+ * reports need not know about broken links.
  *
  * A third node forwards only frames that it got from the origin itself, and only over a direct
  * connection, so there are no loops. Releases before 0.18.0 ignore probes, so nothing is relayed to
  * them.
  *
- * Threads: any thread may use the wire. The other functions must not run concurrently.
+ * Threads: any thread may send through the struct sh_wire that sh_relay_wire returns. The other
+ *          functions must not run concurrently.
  * Order:   a change of route is reported as a disconnect and a reconnect, because frames on the old
  *          route may be lost or overtaken. No frame is sent twice.
  * Limits:  a relayed frame is not compressed, and has at most SH_FRAME_MAX - SH_RELAY_HEAD bytes.
@@ -38,7 +40,8 @@ struct sh_relay_options {
 
 struct sh_relay *sh_relay_new(const struct sh_relay_options *options);
 void sh_relay_free(struct sh_relay *relay); /* NULL is a no-op */
-/* Returns the wire to use instead of the direct one. It lives as long as the relay. */
+/* Returns the interface for sending frames (struct sh_wire) that callers use instead of the
+ * transport's own, so that their frames can be relayed. It lives as long as the relay. */
 const struct sh_wire *sh_relay_wire(const struct sh_relay *relay);
 
 /* Call it when a direct connection goes up or down. It passes the change on to `changed`. */

@@ -26,7 +26,8 @@
 #include "sharding/transport/transport_core.h"
 
 #define SILENCE_MS       2000u
-#define QUEUE_BYTES      (rt_budget(RT_BUDGET_PEERS) / 6) /* shared by two peers with three lanes */
+/* Limit of one send queue. The budget covers two peers, each with three queues (lanes). */
+#define QUEUE_BYTES      (rt_budget(RT_BUDGET_PEERS) / 6)
 #define UNRELEASED_BYTES (32u * 1024u * 1024u)
 #define ACCEPT_AGAIN_MS  100u /* delay after a failed accept, most likely for lack of descriptors */
 #define NEVER            UINT64_MAX
@@ -57,7 +58,8 @@ bool sh_watch_want(struct sh_transport *transport, struct sh_watch *watch, uint3
 	bool done = epoll_ctl(epoll, how, watch->fd, &event) == 0;
 	RT_ASSERT(done || how == EPOLL_CTL_ADD);
 	if (how != EPOLL_CTL_MOD) {
-		/* Sender threads use only EPOLL_CTL_MOD, and must not write `on`. */
+		/* Threads that send frames also get here, with EPOLL_CTL_MOD only, and must not
+		 * write `on`. */
 		watch->on = done && events != 0;
 	}
 	return done;

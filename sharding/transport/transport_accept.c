@@ -224,8 +224,8 @@ static void accept_check_duplicate(
 		inbound->state = SH_INBOUND_HELD;
 		inbound->deadline = heard + transport->silence + SH_HANDSHAKE_MS;
 		(void)sh_watch_want(transport, &inbound->watch, 0);
-		/* No event tells this connection when the other process is heard, so check again
-		 * soon. */
+		/* Another process is connected with the same node id. Nothing wakes this connection
+		 * when a frame from that process arrives, so check again soon. */
 		sh_transport_note_due(transport, now + 10);
 	}
 }
@@ -250,8 +250,8 @@ static void inbound_authorize(struct sh_inbound *inbound, uint64_t now)
 	}
 	const struct sh_inbound *raft = remote->inbound[SH_LANE_RAFT];
 	if (raft == NULL || raft->hello->who.instance != hello->who.instance) {
-		/* The node's RAFT lane just broke; the node will see that too, and dial all lanes
-		 * anew. */
+		/* The peer's Raft connection to this node has just broken. The peer will notice
+		 * that too, and dial all its connections (lanes) again. */
 		sh_inbound_close(inbound);
 		return;
 	}
@@ -308,7 +308,8 @@ static void accept_first_byte(struct sh_inbound *inbound)
 		inbound_reject(inbound, "too many TLS handshakes at a time");
 		return;
 	}
-	/* The welcome must not wait until the last TLS handshake message is acknowledged. */
+	/* Disable Nagle's algorithm, or the response to the peer's hello would wait until the last
+	 * TLS handshake message is acknowledged. */
 	(void)setsockopt(inbound->watch.fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on));
 	inbound->state = SH_INBOUND_TLS;
 	inbound->watch.tls =

@@ -153,8 +153,8 @@ bool sh_auth_hello(struct sh_transport *transport, const struct sh_handshake *he
 	const struct sh_identity *self = &transport->options.self;
 	const struct sh_identity *who = &hello->who;
 	if (strcmp(self->cluster, who->cluster) != 0) {
-		/* A node that requires TLS does not report the caller, since it cannot verify that
-		 * this is really a node of another cluster. */
+		/* The peer claims to be of another cluster. A node that requires TLS cannot verify
+		 * that claim, so it does not pass it to port->foreign. */
 		if (port->foreign != NULL && !sh_auth_is_strict(transport)) {
 			port->foreign(transport->options.arg, who, hello->target);
 		}

@@ -38,7 +38,7 @@
 #define SH_STABLE_MS         1000u
 #define SH_NOTES             256u
 #define SH_NOTE_MS           5000u  /* minimum interval between equal log lines about one node */
-#define SH_NOTE_DOWN_MS      60000u /* the same interval for "cannot reach" */
+#define SH_NOTE_DOWN_MS      60000u /* like SH_NOTE_MS, for the log line "cannot reach" */
 /* Bytes of the little-endian length before each frame; length 0 is a ping or pong. */
 #define SH_LENGTH            4u
 #define SH_LENGTH_COMPRESSED (UINT32_C(1) << 31) /* flags a compressed frame (compress.h) */
@@ -102,11 +102,12 @@ struct sh_outbound {
 	struct sh_chunk *spare;
 	uint64_t queued; /* queued bytes, including those in flight */
 	bool sending, ping;
-	bool left;                /* the sender has left the chunks in flight to the I/O thread */
+	/* the sending thread has handed the chunks in flight over to the I/O thread */
+	bool left;
 	_Atomic uint32_t writers; /* number of sender threads that are writing to the socket */
 
-	/* The chunks being written. They belong to the thread that set `sending`, or to the I/O
-	 * thread once `left` is set. */
+	/* The chunks being written to the socket. They belong to the thread that set `sending`,
+	 * until that thread hands them over to the I/O thread by setting `left`. */
 	struct sh_chunk *flight;
 	size_t flown; /* bytes of the first chunk in flight that are already written */
 };
@@ -115,7 +116,9 @@ enum sh_inbound_state {
 	SH_INBOUND_FIRST, /* waits for the first byte, which shows whether TLS follows */
 	SH_INBOUND_TLS,
 	SH_INBOUND_HELLO,
-	SH_INBOUND_HELD,     /* waits while another process with that node id may be alive */
+	/* Waits, because another process is connected with the same node id and may still be
+	 * alive. */
+	SH_INBOUND_HELD,
 	SH_INBOUND_REFUSING, /* a refusal was sent; waits for the caller to close */
 	SH_INBOUND_OPEN,
 	SH_INBOUND_DEAD
@@ -140,7 +143,7 @@ struct sh_inbound {
 	size_t big_have;
 
 	uv_mutex_t lock; /* protects the fields below */
-	bool closed;     /* once set, the transport may have been freed */
+	bool closed;     /* once set, do not use the transport: it may have been freed */
 	bool paused;
 
 	_Atomic bool resume;         /* enough frames were released to resume reading */
@@ -184,8 +187,9 @@ struct sh_transport {
 	struct sh_watch listener, waker;
 	struct sh_intake intake;
 	uint64_t accept_at; /* when to resume accepting after a failure; 0 while accepting */
-	/* Rate limit of TLS handshakes: the time at which their CPU cost so far is paid off.
-	 * Indexed by sh_inbound.known_address. */
+	/* Rate limit of TLS handshakes: the time until which past handshakes have used up the CPU
+	 * budget. Index 1 is for callers at a member's IP address, and index 0 for all others
+	 * (sh_inbound.known_address). */
 	uint64_t tls_debt_ns[2];
 	struct sh_inbound *inlets, **inlets_tail;
 	uint32_t unfinished;
@@ -243,10 +247,12 @@ int sh_watch_secure(struct sh_transport *transport, struct sh_watch *watch, cons
 bool sh_watch_has_input(const struct sh_watch *watch);
 
 /* ---- transport_intake.c ---- */
-/* Creates the intake's epoll set. Returns false with errno set. */
+/* Creates the intake, a separate epoll set for the inbound RAFT and CALL connections, which a shard
+ * thread can poll directly. On failure, returns false with errno set. */
 bool sh_intake_open(struct sh_transport *transport);
-/* Reads the frames that the thread which borrowed the intake has not read yet. The I/O thread calls
- * it whenever it wakes. */
+/* Reads the frames that wait in the intake, the epoll set of the inbound RAFT and CALL connections,
+ * while a shard thread polls that set but has not read them yet. The I/O thread calls it whenever
+ * it wakes. */
 void sh_intake_help(struct sh_transport *transport, uint64_t now);
 void sh_intake_step(struct sh_transport *transport, uint64_t now);
 
@@ -258,15 +264,17 @@ RT_NODISCARD rt_err sh_auth_recv(struct sh_watch *watch, uint8_t *buffer, size_t
 	struct sh_handshake *out, const char **why);
 /* Returns the identity that this node sends to the remote node in a hello or welcome. */
 struct sh_identity sh_auth_self(const struct sh_remote *remote);
-/* Signs and sends a handshake. Returns false unless it was written whole, which a new connection
- * normally allows for 4 KiB. */
+/* Signs and sends a handshake. Returns false unless one write sent all of it. A new connection
+ * normally accepts 4 KiB at once. */
 bool sh_auth_send(
 	const struct sh_transport *transport, struct sh_watch *watch, struct sh_handshake *words);
 bool sh_auth_is_strict(const struct sh_transport *transport);
 /* The next functions return true if the peer is accepted. Otherwise they write the reason, naming
- * both nodes, to `why`. sh_auth_version always refuses. */
+ * both nodes, to `why`. sh_auth_version always returns false: it is called to describe a mismatch
+ * of protocol versions that the caller has found. */
 bool sh_auth_version(struct sh_transport *transport, const struct sh_handshake *hello, char *why);
-/* Checks a caller's hello, which includes calling port->known. */
+/* Checks the hello of a node that has dialled this one. The check includes asking port->known
+ * whether that node is a member of the cluster. */
 bool sh_auth_hello(struct sh_transport *transport, const struct sh_handshake *hello, char *why);
 bool sh_auth_welcome(const struct sh_remote *remote, const struct sh_handshake *welcome, char *why);
 void sh_auth_duplicate(const struct sh_inbound *old, const struct sh_handshake *hello, char *why);

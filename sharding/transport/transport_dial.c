@@ -43,8 +43,9 @@ void sh_outbound_retry_now(struct sh_outbound *outbound)
 	outbound->backoff = retry_ms(outbound);
 }
 
-/* Schedules the next attempt, counted from `since`, so that an attempt which timed out does not
- * wait again. */
+/* Schedules the next dial for one backoff after `since`, and doubles the backoff up to a limit. For
+ * a failed dial, `since` is its start, so that the time spent timing out counts toward the
+ * backoff. */
 static void outbound_later(struct sh_outbound *outbound, uint64_t since)
 {
 	uint64_t most = SH_RETRY_TIMES * retry_ms(outbound);
@@ -85,8 +86,8 @@ static void dial_failed(struct sh_outbound *outbound, const char *why, uint64_t 
 	outbound_fail(outbound, why, now);
 }
 
-/* Handles a TLS failure. A lenient node retries without TLS, because the other node may not speak
- * TLS yet, or may have no certificate. */
+/* Handles a TLS failure. Unless this node requires TLS, it retries without TLS, because the other
+ * node may not speak TLS yet, or may have no certificate. */
 static void dial_tls_failed(struct sh_outbound *outbound, const char *why, uint64_t now)
 {
 	struct sh_remote *remote = outbound->remote;
@@ -238,7 +239,8 @@ static void outbound_establish(
 	remote->incarnation = who->incarnation;
 	remote->is_refused = false;
 	outbound->state = SH_DIAL_OPEN;
-	remote->transport->changed = true; /* so that the other lanes are dialled */
+	/* so that the node's other connections (lanes) are dialled */
+	remote->transport->changed = true;
 	outbound->opened = outbound->pinged = outbound->heard = now;
 	uv_mutex_lock(&outbound->lock);
 	RT_ASSERT(!outbound->is_open && outbound->queue == NULL && !outbound->sending);

@@ -7,7 +7,7 @@
 #include "runtime/base/container.h"
 #include "sharding/transport/transport_core.h"
 
-#define EVENTS 128 /* enough for two lanes of 64 nodes */
+#define EVENTS 128 /* epoll events per wait: a RAFT and a CALL connection from each of 64 nodes */
 #define PASSES 64u /* reads up to 8 MiB per connection, more than a socket buffers */
 /* How often per silence_ms the I/O thread reads the connections that another thread polls
  * (sh_transport_lend), so that pings get a pong in time. */
@@ -56,8 +56,8 @@ void sh_intake_step(struct sh_transport *transport, uint64_t now)
 	struct sh_intake *intake = &transport->intake;
 	bool lent = atomic_load(&intake->lent);
 	if (lent == intake->watch.on) {
-		/* Poll the epoll set unless another thread does. If memory is short it stays
-		 * unpolled, as if it were lent, and the next step retries. */
+		/* Poll the epoll set unless it is lent to a shard thread, which then polls it. If
+		 * memory is short, the set is not polled here either, and the next step retries. */
 		(void)sh_watch_want(transport, &intake->watch, lent ? 0 : EPOLLIN);
 	}
 	if (!intake->watch.on && transport->inlets != NULL) {

@@ -75,7 +75,9 @@ static const char *inbound_note_damage(const struct sh_inbound *inbound)
 
 struct sh_damaged_frames sh_transport_damaged_frames(const struct sh_transport *transport)
 {
-	const uint64_t count = transport->damaged_frames; /* Read first, as it is written last. */
+	/* The count is written last, so reading it first ensures that the other fields are at least
+	 * as new. */
+	const uint64_t count = transport->damaged_frames;
 	return (struct sh_damaged_frames){count, transport->damaged_from, transport->damaged_ms};
 }
 
@@ -210,7 +212,8 @@ static size_t inbound_take(
 		return 0;
 	}
 	box->checksum = (uint32_t)rt_get_le(head + head_size - SH_CHECKSUM, SH_CHECKSUM);
-	if (size > rest.size) { /* The rest of the frame is read straight into the box. */
+	/* The rest of the frame will be read straight into its own buffer, `box`. */
+	if (size > rest.size) {
 		memcpy(box->data, rest.data, rest.size);
 		inbound->big = box;
 		inbound->big_have = rest.size;
@@ -264,7 +267,8 @@ static ssize_t read_some(struct sh_inbound *inbound, bool *more, const char **wh
 	ssize_t got = sh_watch_read(&inbound->watch, iov, count, why);
 	*more = got == (ssize_t)(left + capacity);
 	if (got >= 0 && sh_watch_has_input(&inbound->watch)) {
-		*more = inbound->transport->changed = true; /* sh_inbound_tick reads the rest */
+		/* TLS has buffered more input, which sh_inbound_tick reads */
+		*more = inbound->transport->changed = true;
 	}
 	return got;
 }

@@ -281,8 +281,8 @@ void sh_outbound_ping(struct sh_outbound *outbound)
 	}
 }
 
-/* Stops polling for EPOLLOUT before it writes, because afterwards another thread may have begun to
- * send. */
+/* Continues sending when the socket becomes writable. Stops polling for EPOLLOUT before it writes,
+ * because after the write another thread may already have begun to send. */
 void sh_outbound_writable(struct sh_outbound *outbound)
 {
 	uv_mutex_lock(&outbound->lock);
