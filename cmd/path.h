@@ -1,5 +1,5 @@
 /*
- * path.h - checks the paths at which the programs create files.
+ * path.h - checks the paths at which troupe and trouped create files.
  *
  * The kernel treats s3://bucket/shop, host:/backup, an unexpanded home directory and $HOME/data as
  * relative paths. A user who types one of them means another place, and must not get a local

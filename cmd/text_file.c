@@ -104,7 +104,8 @@ size_t cmd_text_file_read(struct cmd_text_file *source, char *out, size_t capaci
 		}
 		if (letter[0] == DOS_END) {
 			source->held++;
-		} else if (source->held > 0) { /* the held 0x1A bytes did not end the file */
+			/* More text follows the withheld 0x1A bytes (DOS end of file), so output them. */
+		} else if (source->held > 0) {
 			out[size++] = DOS_END;
 			source->held--;
 			continue;

@@ -171,8 +171,8 @@ void tr_client_denied(int code, const char *why)
 {
 	tr_terminal_error("%s: %s", troupe_code_name(code), why);
 	if (strstr(why, "tls+tcp://") == NULL) {
-		/* An error that suggests tls+tcp:// is about the URL, so give no advice on
-		 * tokens. */
+		/* Add advice on tokens, unless the error suggests tls+tcp://: then the URL is at
+		 * fault. */
 		tr_terminal_error("%s", tr_endpoint_advice(code));
 	}
 }

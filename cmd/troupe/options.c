@@ -196,9 +196,10 @@ static int take_noun(struct tr_options *options, int count, const char *const *w
 		options->command = both;
 		return 2;
 	}
-	/* Options are checked only once the command is known. So a word that is a whole command
-	 * waits for a second word only if other commands begin with exactly that word: "backup"
-	 * does, for "backup list", but "timers" does not, although there is "timer remove". */
+	/* Options are checked only once the command is known, so decide early. If the first word is
+	 * a command by itself, wait for a second word only if other commands begin with exactly
+	 * that word: "backup" waits, because of "backup list", but "timers" does not, despite
+	 * "timer remove". */
 	const size_t size = strlen(words[0]);
 	if (is_noun &&
 		(alone == NULL || (strncmp(first, words[0], size) == 0 && first[size] == ' '))) {
@@ -217,8 +218,9 @@ static bool options_fall_back(struct tr_options *options)
 	return options->command != NULL;
 }
 
-/* Reads "backup expired" without a directory as a backup to the path "expired", which it was before
- * 0.12.0. The subcommand has no flag but --help, so any other flag also means a backup. */
+/* For compatibility with versions before 0.12.0, treats `troupe backup expired` without a further
+ * argument as a backup to the path "expired". The subcommand `expired` has no flag but --help, so
+ * any other flag also means a backup. */
 static void options_take_expired_as_path(struct tr_options *options)
 {
 	if (options->command != NULL && strcmp(options->command->name, "backup expired") == 0 &&

@@ -260,7 +260,8 @@ extern const struct tr_alias tr_aliases[];
 const struct tr_command *tr_command_find(const char *name);
 /* Returns the second word of a name if its first is `noun`, singular or plural, and else NULL. */
 const char *tr_name_verb(const char *name, const char *noun);
-/* Returns true if the word is the noun of a command or alias of two words. */
+/* Returns true if `word` is the first word of a two-word command or alias, such as "cluster" in
+ * "cluster status". */
 bool tr_command_is_group(const char *word);
 
 /* Return true for the words that mean the first event, and only new events. Every argument and

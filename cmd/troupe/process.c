@@ -232,8 +232,8 @@ enum tr_exit tr_process_list(const struct tr_options *options)
 
 /* ---- process managers that run in the nodes ---- */
 
-/* Returns true if a worker with an older SDK may run the process manager. The cluster knows only
- * the progress that such a worker has saved. */
+/* Returns true if a worker with an older SDK may run the process manager: it has saved progress, or
+ * some worker is connected. The cluster knows only the progress that such a worker has saved. */
 static bool cli_process_may_be_in_worker(
 	const struct tr_options *options, const char *name, const json_t *status)
 {
@@ -475,7 +475,8 @@ enum tr_exit tr_process_control(const struct tr_options *options)
 			       : cli_process_order_nodes(options, verb, event);
 	}
 	if (code == TR_DONE && has_no_run) {
-		/* The node has stored the request although it has no such run; warn the user. */
+		/* The node has stored the skip or continue, but has no run for that event; warn the
+		 * user. */
 		tr_terminal_error(
 			"%s has no %srun at %s, so nothing is %s now%s; troupe process runs %s "
 			"lists the runs",

@@ -37,7 +37,7 @@ struct reading {
 	bool hides_deletions;
 	struct pr_buffer deletions;
 	uint64_t deletions_left; /* deletions that have not been printed yet */
-	bool gone;               /* the position's log has diverged, as by a restore */
+	bool gone;               /* the feed position is from another history, as after a restore */
 };
 
 /* Returns {TYPE: {EVENT: NEWEST_VERSION}} for the aggregates that run in the node. */

@@ -13,7 +13,8 @@
 /* Long text is cut below this width only after all TR_COLUMN_SPARE columns are left out. */
 #define READABLE_WIDTH 24u
 #define LEAST_WIDTH    8u
-#define KEY_WIDTH      40u /* a key is narrowed below this only after all other columns have gone */
+/* a key column is cut below this width only after all other columns are left out */
+#define KEY_WIDTH      40u
 
 struct tr_cell {
 	struct pr_buffer text, below;
@@ -81,7 +82,8 @@ static struct rt_bytes cell_text(const struct tr_cell *cell)
 	return rt_bytes_of(cell->text.data, cell->text.size);
 }
 
-/* Escapes a cell. In a terminal, also colours a state, and rewords the node's "another history". */
+/* Escapes a cell's text. In a terminal, also colours a cell that holds a state, and shows the state
+ * "another history" as "history mismatch". */
 static void cell_prepare(struct tr_cell *cell, unsigned flags)
 {
 	struct pr_buffer text = {0};
@@ -319,7 +321,8 @@ static void table_add_row(struct tr_table *table, const struct layout *layout,
 	pr_buffer_str(out, "\n");
 }
 
-/* Returns true if the rows of this page would not line up with the last heads in a terminal. */
+/* Returns true if the output goes to a terminal, and this page's rows would not line up with the
+ * column headings that were printed last. */
 static bool table_has_shifted(const struct tr_table *table, const struct layout *layout)
 {
 	for (size_t i = 0; i < layout->count && table->count > 0; i++) {

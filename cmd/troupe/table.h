@@ -21,12 +21,15 @@ enum tr_column_flag {
 	TR_COLUMN_SPARE = 4, /* left out if the terminal is too narrow */
 	TR_COLUMN_CUT = 8,   /* narrowed before other columns are */
 	TR_COLUMN_WRAP =
-		16, /* the last column: narrowed first too, and continued on further lines */
+		/* for the last column: narrowed before others, like TR_COLUMN_CUT, but its text
+		 * wraps */
+		16,
 	TR_COLUMN_PIPE = 32,   /* only in a pipe */
 	TR_COLUMN_TIGHT = 64,  /* in a pipe, follows one blank instead of two */
 	TR_COLUMN_FIXED = 128, /* in a pipe, a long cell does not widen the other rows */
 	TR_COLUMN_HIDDEN = 256,
-	TR_COLUMN_KEY = 512, /* identifies the row, so it is cut last; the first column always is */
+	/* Identifies the row, so it is truncated last. The first column always counts as a key. */
+	TR_COLUMN_KEY = 512,
 	/* A column of numbers, as in most tables. */
 	TR_COLUMN_NUMBER = TR_COLUMN_RIGHT | TR_COLUMN_FIXED
 };
@@ -65,7 +68,8 @@ struct pr_buffer *tr_table_below(struct tr_table *table);
  * may widen on a later page; a terminal then gets the headings again. Returns false if standard
  * output can no longer be written. */
 bool tr_table_flush(struct tr_table *table);
-/* Appends the remaining rows, and frees them. An empty list has only its heads in a pipe. */
+/* Appends the remaining rows, and frees them. If the table is empty and the output is a pipe,
+ * appends only the column headings. */
 void tr_table_end(struct tr_table *table, struct pr_buffer *out);
 /* Like tr_table_end, but prints on standard output. */
 void tr_table_print(struct tr_table *table);

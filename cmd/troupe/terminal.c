@@ -12,7 +12,9 @@
 #include "cmd/troupe/access/escape.h"
 #include "runtime/base/assert.h"
 
-#define STYLE_BYTE      0xf8u /* stands for TR_PLAIN; the next bytes stand for the other styles */
+/* The byte in a text that selects the style TR_PLAIN. The following byte values select the other
+ * styles. */
+#define STYLE_BYTE      0xf8u
 #define DEFAULT_COLUMNS 100u
 #define LEAST_COLUMNS   20u
 

@@ -26,7 +26,7 @@ void tr_terminal_filter(void);
 FILE *tr_terminal_open(FILE *to);
 
 /* Returns the width of the terminal on standard output. Returns 0 if standard output is not a
- * terminal, or is not filtered. */
+ * terminal, or tr_terminal_filter was not called. */
 size_t tr_terminal_columns(void);
 /* Returns the size of the longest beginning of a UTF-8 text that fits `columns`, and stores its
  * width in *out_width unless that is NULL. In a pipe, every character has the width 1. */

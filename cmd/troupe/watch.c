@@ -125,7 +125,7 @@ enum tr_exit tr_watch(const struct tr_options *options)
 {
 	const bool draws = tr_terminal_is_smart() && !options->json;
 	struct pr_buffer content = {0};
-	/* Without events, poll reports only that the reader has gone. */
+	/* With `events` left 0, poll reports only that the reader of stdout has gone. */
 	struct pollfd output = {.fd = STDOUT_FILENO};
 	enum tr_exit code;
 	bool ends, first = true;

@@ -8,7 +8,7 @@
 #include "runtime/base/clock.h"
 
 #define MAPPED_BYTES (1 << 20) /* the size of a memtable's block */
-#define KEPT_BYTES   (8 << 20) /* free bytes kept at the end of each arena */
+#define KEPT_BYTES   (8 << 20) /* free bytes that glibc keeps at the end of each malloc arena */
 #define PAUSE_MIN_MS 10000u
 #define PAUSE_MAX_MS 60000u
 #define PAUSE_FACTOR 500u /* the pause is this many times as long as the last trim took */

@@ -18,7 +18,8 @@
 #include "cmd/trouped/views/projection_runner.h"
 
 #define TD_URLS_BYTES    2048u
-#define TD_CERTS_STEP_MS 20u   /* interval of the checks whether the certificate has arrived */
+/* interval at which the node checks whether its certificate has arrived */
+#define TD_CERTS_STEP_MS 20u
 #define TD_SEEK_MS       1000u /* interval at which a node looks for its cluster */
 
 struct td_daemon {

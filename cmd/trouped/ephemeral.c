@@ -24,7 +24,7 @@ rt_err td_ephemeral_create(struct td_config *config, struct rt_errinfo *info)
 			"cannot create the temporary directory %s: %m; set TMPDIR to another place",
 			config->data);
 	}
-	if (config->view != NULL) { /* The URL still contains the directory's template. */
+	if (config->view != NULL) { /* The URL still has the path from before mkdtemp. */
 		free(config->view);
 		config->view = rt_text_format("sqlite:%s/views", config->data);
 	}

@@ -205,7 +205,8 @@ static rt_err idle_check(struct td_idle *idle, uint64_t *next_ms, struct rt_erri
 	return err;
 }
 
-/* Sets *next_ms to the time at which the next item is due, or to UINT64_MAX. */
+/* Waits until the node is idle, for at most idle->timeout_ms. Sets *next_ms to the time at which
+ * the node's next timed work is due, or to UINT64_MAX. */
 static rt_err idle_wait(struct td_idle *idle, uint64_t *next_ms, struct rt_errinfo *info)
 {
 	const uint64_t end_ms = rt_clock_now_ms() + idle->timeout_ms;

@@ -82,7 +82,8 @@ static void internal_client_send(
 		.after = in->kind == TROUPE__KIND__KIND_FEED ? in->after : 0, /* AC_EXAMPLE_ONLY */
 		.timeout_ms =
 			call->deadline_ms > now_ms ? (uint32_t)(call->deadline_ms - now_ms) : 1};
-	if (in->content == AC_EXAMPLE_QUERY) { /* struct troupe_call has no field for this mark. */
+	/* struct troupe_call has no field to mark a query as one for a built-in example. */
+	if (in->content == AC_EXAMPLE_QUERY) {
 		const struct pr_call marked = {.kind = in->kind,
 			.type = in->type,
 			.id = in->id,

@@ -40,8 +40,8 @@ static void wait_until_led(struct td_daemon *server)
 	}
 }
 
-/* Waits up to 5 s for the certificates, so that the banner shows the CA's fingerprint, and the next
- * node can safely be restarted. */
+/* Waits up to 5 s until this node has its certificate and the cluster has recorded it. The banner
+ * can then show the CA's fingerprint, and a rolling restart can safely go on to the next node. */
 static void wait_until_certs_ready(struct td_daemon *server)
 {
 	struct rt_errinfo info;
@@ -96,8 +96,8 @@ static int daemon_serve(struct td_daemon *server)
 	return td_shutdown_await();
 }
 
-/* Prints through the terminal filter, because the text may quote a file, a module or another
- * node. */
+/* Prints an error with its control characters escaped, because the text may quote a file, a module
+ * or another node. */
 static void daemon_print_error(const char *text)
 {
 	FILE *filtered = tr_terminal_open(stderr);
@@ -118,8 +118,9 @@ static void allow_many_files(void)
 static int daemon_run(struct td_daemon *server)
 {
 	rt_log_set_level(server->config.log_level);
-	/* Unless this node calls other nodes with a token, these variables are meant for another
-	 * cluster. A node without TLS joins with a token, because invitations need TLS. */
+	/* Ignore the client variables TROUPE_TOKEN etc., which are meant for another cluster,
+	 * unless this node calls other nodes with a token: to read their feed, or to join without
+	 * TLS (invitations need TLS). */
 	bool calls_others = server->config.feed.count > 0 ||
 			    (server->config.security.required && !server->config.security.encrypts);
 	if (!calls_others) {

@@ -1,6 +1,7 @@
 /*
- * process.c - the calculator's process manager. It sends each submitted command to its value, and
- * then records the result in the value's queue with a Settle command.
+ * process.c - the calculator's process manager. It sends each queued command to the "calculator"
+ * entity that holds the number, and then records the result in that entity's command queue
+ * (commands.h) with a Settle command.
  */
 #include <string.h>
 #include <troupe/projection.h>

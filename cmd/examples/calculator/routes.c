@@ -47,7 +47,8 @@ static void calculator_http_submit(const struct troupe_http_request *request,
 	troupe_http_command(http, "calculator_commands", value_id, "Submit", &command->base);
 }
 
-/* Responds with 202, or 503 if the queue refused. value_id is NULL if the client already has it. */
+/* Responds with 202, or with 503 if the entity that queues the commands ("calculator_commands")
+ * refused the Submit. value_id is NULL if the client already knows that id. */
 static void respond_submitted(
 	const struct troupe_http_request *request, struct troupe_http *http, char *value_id)
 {

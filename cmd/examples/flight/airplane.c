@@ -33,7 +33,8 @@ struct airplane {
 	bool created, removed;
 	uint32_t minutes;
 	char *registration; /* NULL if the airplane has none */
-	char **rotations;   /* ids of the rotations that the airplane flies, oldest first */
+	/* ids of the airplane's rotations (sequences of flights), oldest first */
+	char **rotations;
 	uint32_t count, cap;
 };
 

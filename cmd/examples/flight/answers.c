@@ -131,7 +131,8 @@ static enum troupe_model_answer answers_show_airplane(
 static const struct flight_rotation *next_listed(const struct flight_schedule *schedule,
 	const struct flight_rotation *after, const char *label)
 {
-	/* With its empty id, this key sorts before all rotations that have the label. */
+	/* With its empty id, this search key sorts before all rotations (sequences of legs) with
+	 * this label. */
 	struct flight_rotation key = {
 		.id = (char *)(uintptr_t) "", .label = (char *)(uintptr_t)label};
 	const struct flight_node *node = flight_order_next(&schedule->all,

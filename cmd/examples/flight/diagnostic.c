@@ -4,7 +4,7 @@
  */
 #include "cmd/examples/flight/diagnostic.h"
 
-#define CUT_AT 8u /* most bytes of a record that a diagnostic quotes; the file shows the rest */
+#define CUT_AT 8u /* most bytes of an input record that a diagnostic quotes */
 
 static const struct {
 	const char *name, *text;

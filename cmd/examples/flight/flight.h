@@ -21,7 +21,8 @@
 #define FLIGHT_LABEL_MAX   100u  /* maximum length of a label or registration, in bytes */
 #define FLIGHT_MINUTES_MAX 525600u
 #define FLIGHT_FLEET_MAX   1000u /* a registration remembers this many of its newest airplanes */
-#define FLIGHT_DUTIES_MAX  4096u /* maximum rotations of an airplane: eleven a day for a year */
+/* Most rotations (sequences of flight legs) of one airplane: eleven a day for a year. */
+#define FLIGHT_DUTIES_MAX  4096u
 
 /* Refusal messages. Callers compare them to tell "not found" from "not allowed". */
 #define FLIGHT_NO_ROTATION "no such rotation"

@@ -22,7 +22,8 @@ struct flight_leg {
 	char suffix;     /* letter after the flight number; 0 if there is none */
 	/* The flight's day of origin, in days relative to the UTC day of departure. */
 	int8_t origin;
-	uint8_t mark; /* free for the leg's owner; schedule.h keeps its violation bits here */
+	/* for use by the code that holds the leg; schedule.h keeps its violation bits here */
+	uint8_t mark;
 };
 
 static inline int32_t flight_leg_arrival(const struct flight_leg *leg)

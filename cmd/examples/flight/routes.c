@@ -46,7 +46,8 @@ static void respond_done(const struct troupe_http_answer *answer, struct troupe_
 	}
 }
 
-/* Sends a command to the entity that the path names (step 0), and then responds with the result. */
+/* A route handler that is called twice: at step 0 it sends a command to the entity that the path
+ * names, and at the next step it responds with the result. */
 static void flight_http_run(const struct troupe_http_request *request, struct troupe_http *http,
 	const char *type, const char *name, const ProtobufCMessage *command)
 {
@@ -283,9 +284,10 @@ static void create_airplane_now(
 	troupe_http_command(http, "airplane", request->uuid, "CreateAirplane", &command.base);
 }
 
-/* Creates an airplane, after adding it to its registration both as written and in upper case. A
- * minimum ground time that is set for the registration later then reaches the airplane; one that
- * was set earlier comes back in the registration's reply. */
+/* Creates an airplane. First adds it to the entity of its registration (tail number), under both
+ * the spelling as written and that in upper case. A minimum ground time that is set for the
+ * registration later then reaches the airplane; one that was set earlier comes back in that
+ * entity's reply. */
 static void flight_http_create_airplane(
 	const struct troupe_http_request *request, struct troupe_http *http)
 {

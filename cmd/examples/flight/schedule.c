@@ -66,8 +66,8 @@ static uint8_t schedule_judge(const struct flight_schedule *schedule,
 	return (uint8_t)(!continues << FLIGHT_CONTINUITY | !enough << FLIGHT_GROUND);
 }
 
-/* Sets the violation bits of the leg and its successor to `now`, and updates the counts and the
- * sets of violating rotations. */
+/* Sets to `now` the bits that say which checks fail between this leg and the next one. Updates the
+ * violation counts, and the sets of rotations (sequences of legs) that violate each check. */
 static void schedule_mark(struct flight_schedule *schedule, struct flight_flown *flown, uint8_t now)
 {
 	struct flight_rotation *rotation = flown->rotation;
@@ -221,7 +221,8 @@ static bool schedule_create_rotation(struct flight_schedule *schedule,
 	return true;
 }
 
-/* Removes the rotation, but keeps its id and label, so that a cursor that names it stays valid. */
+/* Removes the rotation (a sequence of flights), but keeps its id and label, so that a pagination
+ * cursor that names the rotation stays valid. */
 static bool schedule_remove_rotation(
 	struct flight_schedule *schedule, struct flight_rotation *rotation)
 {
@@ -486,7 +487,8 @@ void flight_schedule_free(void *state)
 	struct flight_schedule *schedule = state;
 	flight_table_done(&schedule->rotations, free_rotation, schedule);
 	flight_table_done(&schedule->airplanes, free_airplane, NULL);
-	flight_table_done(&schedule->legs, NULL, NULL); /* The rotations have freed all legs. */
+	/* Freeing the rotations (sequences of legs) has freed all legs already. */
+	flight_table_done(&schedule->legs, NULL, NULL);
 	troupe_free(schedule->airports);
 	troupe_free(schedule);
 }

@@ -47,19 +47,22 @@ struct flight_flown { /* a leg, with its links into the schedule's indexes */
 
 struct flight_rotation {
 	struct flight_link link;
-	char *id, *label; /* label is "" if the rotation has none */
-	/* Sequence number of the last applied event; 0 if the rotation is known only from an
-	 * airplane's assignment. */
+	char *id, *label; /* label is "" if the rotation (a sequence of flight legs) has no label */
+	/* Sequence number of the last applied event of the rotation (a sequence of legs for one
+	 * airplane to fly); 0 if the rotation is known only because it was assigned to an
+	 * airplane. */
 	uint64_t seq;
 	bool exists;
 	uint32_t count, cap;
 	struct flight_flown **legs; /* sorted by departure */
-	/* Largest minimum ground time of the rotation's airplanes, in minutes. */
+	/* The largest minimum ground time, in minutes, among the airplanes assigned to this
+	 * rotation (sequence of legs). */
 	uint32_t required;
 	LIST_HEAD(, flight_duty) duties; /* the assigned airplanes, newest first */
 	uint32_t found[FLIGHT_CHECKS];   /* number of violations of each check */
 	struct flight_node all;          /* in schedule->all while the rotation exists */
-	/* In schedule->wrong[check] while the rotation violates the check. */
+	/* Links the rotation (an airplane's sequence of legs) into schedule->wrong[check] while it
+	 * violates that check. */
 	struct flight_node wrong[FLIGHT_CHECKS];
 };
 
@@ -69,7 +72,8 @@ struct flight_airplane {
 	uint64_t seq;
 	bool exists;
 	uint32_t minutes;
-	TAILQ_HEAD(flight_duties, flight_duty) duties; /* the assigned rotations, oldest first */
+	/* the rotations (sequences of legs) assigned to this airplane, oldest first */
+	TAILQ_HEAD(flight_duties, flight_duty) duties;
 };
 
 struct flight_duty { /* the assignment of one rotation to one airplane */
@@ -135,8 +139,8 @@ uint32_t flight_schedule_required(
 /* ---- twins.c: "twins" are legs that have the same flight designator ---- */
 /* Compares two struct flight_twins by designator. This is the comparator of schedule->twins. */
 int flight_twins_compare(const struct flight_node *a, const struct flight_node *b);
-/* Add the leg to schedule->legs and to its group of twins, or remove it from both. A group exists
- * while it has at least two legs. */
+/* Add the leg to schedule->legs and to its group of twins (legs with the same flight designator),
+ * or remove it from both. A group exists while it has at least two legs. */
 void flight_twins_enter(struct flight_schedule *schedule, struct flight_flown *flown);
 void flight_twins_leave(struct flight_schedule *schedule, struct flight_flown *flown);
 void flight_designator(const struct flight_leg *leg, char out[FLIGHT_DESIGNATOR]);

@@ -38,8 +38,8 @@ struct flight_dated_leg {
 struct flight_block {
 	char carrier[4];
 	bool local; /* true if times are local, false if they are UTC */
-	/* The days that replace an open start or end of a leg's period; FLIGHT_OPEN if there is no
-	 * replacement. */
+	/* The default first and last day for a leg record that leaves the start or end of its
+	 * period of operation unspecified; FLIGHT_OPEN if there is no default. */
 	int32_t from, to;
 };
 

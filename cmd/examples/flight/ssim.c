@@ -308,7 +308,8 @@ static void end_line(struct flight_ssim *ssim)
 	ssim->longer = ssim->garbage = ssim->return_pending = false;
 }
 
-/* Returns true if the first line is a header, and `c` can only be the start of the next record. */
+/* Returns true if the file's first record is an SSIM header (type 1), and `c` can only be the start
+ * of the next record (type 0 or 2). This detects files without line breaks. */
 static bool is_second(const struct flight_ssim *ssim, char c)
 {
 	return ssim->line == 0 && ssim->record[0] == '1' && (c == '0' || c == '2');

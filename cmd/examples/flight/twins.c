@@ -87,7 +87,8 @@ struct flight_flown *flight_schedule_twin(const struct flight_schedule *schedule
 	return NULL;
 }
 
-/* Returns true if another leg has the same designator. `leg` itself must not be in the table. */
+/* Returns true if another leg has the same designator: carrier, flight number, suffix, departure
+ * airport and day. `leg` itself must not be in schedule->legs. */
 static bool has_twin(const struct flight_schedule *schedule, const struct flight_leg *leg)
 {
 	const struct flight_link *link = NULL;

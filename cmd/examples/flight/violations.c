@@ -31,8 +31,9 @@ static const struct flight_rotation *next_rotation(const struct flight_schedule 
 		       : RT_CONTAINER(node, struct flight_rotation, wrong[FLIGHT_GROUND]);
 }
 
-/* Advances *pair to the first violation at or after it, and returns false if there is none. If
- * `only` is set, searches only the pair's own rotation. */
+/* Advances *pair, two consecutive legs of a rotation (a sequence of flights for one airplane), to
+ * the first pair at or after it that fails `check`. Returns false if there is none. If `only` is
+ * set, does not go on to other rotations. */
 static bool violations_find_pair(const struct flight_schedule *schedule, enum flight_check check,
 	bool only, struct pair *pair)
 {
@@ -63,8 +64,9 @@ static void print_cursor(const struct pair *pair, char *out)
 	memcpy(out, pair->rotation->id, strlen(pair->rotation->id) + 1);
 }
 
-/* Sets *pair to the first pair after the cursor. Returns false if the cursor is invalid. This works
- * even if the rotation has changed or was removed, because the schedule keeps its name. */
+/* Sets *pair to the first pair of consecutive legs after the cursor. Returns false if the cursor is
+ * invalid. This works even if the cursor's rotation (a sequence of legs that one airplane flies)
+ * has changed or was removed, because the schedule keeps the rotation's name. */
 static bool read_cursor(
 	const struct flight_schedule *schedule, const char *cursor, struct pair *pair)
 {
@@ -281,7 +283,8 @@ static enum troupe_model_answer list_twins(
 	return TROUPE_MODEL_OK;
 }
 
-/* Lists the duplicate designators of one rotation's legs, by departure. The list is not paginated,
+/* Lists those legs of one rotation (an airplane's sequence of legs) whose designator (flight
+ * number, departure airport and day) another leg has too, by departure. The list is not paginated,
  * because a rotation has few legs. */
 static enum troupe_model_answer list_twins_of(
 	const struct flight_schedule *schedule, struct flight_page *page)

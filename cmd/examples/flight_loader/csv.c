@@ -260,7 +260,8 @@ static const char *read_cell(struct ld_csv *table, const struct cell *cell, size
 	const char *wrong = NULL;
 	bool plain = true;
 	size_t size = 0;
-	if (rest.size >= sizeof(table->values) - *used) { /* earlier cells grew when decoded */
+	/* Decoding has made earlier cells longer, so this one does not fit. */
+	if (rest.size >= sizeof(table->values) - *used) {
 		*out = '\0';
 		return "a shorter text";
 	}

@@ -18,7 +18,7 @@
 struct ld_kind {
 	struct flight_diagnostic first;
 	uint32_t count;
-	uint32_t lines[LD_LINES_MAX]; /* lines of the next occurrences */
+	uint32_t lines[LD_LINES_MAX]; /* line numbers of the occurrences after `first` */
 };
 struct ld_kinds {
 	struct ld_kind list[LD_KINDS_MAX];

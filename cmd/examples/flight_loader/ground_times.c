@@ -26,7 +26,9 @@ struct ld_minima {
 	enum ld_minima_of of;
 	struct minimum *list;
 	uint32_t count, cap;
-	uint32_t names; /* excludes the entries that repeat a name in upper case */
+	/* The number of distinct names in the file. `count` also includes the upper-case copies
+	 * that are added for registrations. */
+	uint32_t names;
 };
 
 /* ---- the file ------------------------------------------------------------------------------- */
@@ -188,8 +190,9 @@ void ld_minima_free(struct ld_minima *minima)
 
 /* ---- commands ------------------------------------------------------------------------------- */
 
-/* One sequence of commands (lanes.h), which sets one ground time after another. After it has set a
- * registration's time, it sends that time to each airplane of the registration. */
+/* One sequence of commands (lanes.h), which sets one minimum ground time after another. After it
+ * has set the time of an aircraft registration, it sends that time to each airplane with that
+ * registration. */
 struct lane {
 	uint32_t item;
 	size_t told;                 /* number of airplanes that have responded */
@@ -283,7 +286,8 @@ int ld_minima_set(const struct ld_minima *minima, struct troupe_client *client,
 		.stop = stop};
 	int code = ld_lanes_run(&lanes, error);
 	for (uint32_t i = 0; i < count; i++) {
-		/* An interrupted lane may still hold a registration's list of airplanes. */
+		/* A lane (one of the parallel sequences of calls) that was interrupted may still
+		 * hold the list of the airplanes with one registration (tail number). */
 		forget_fleet(&setting.lanes[i]);
 	}
 	free(setting.lanes);

@@ -1,9 +1,9 @@
 /*
- * load.c - turns a plan into commands. Each lane (lanes.h) loads one rotation or airplane at a
- * time:
+ * load.c - turns a plan into commands. Each lane, a sequence of commands (lanes.h), loads one
+ * rotation (a series of flight legs) or airplane at a time:
  *
  *   rotation   CreateRotation, AddLegToRotation...
- *   airplane   AddAirplaneToRegistration (and to the same in capitals), CreateAirplane,
+ *   airplane   AddAirplaneToRegistration (also to the registration in upper case), CreateAirplane,
  *              AssignRotationToAirplane for its only rotation, or AddRotationToAirplane...
  */
 #include "cmd/examples/flight_loader/load.h"
@@ -33,9 +33,11 @@ enum step {
 };
 
 struct lane {
-	enum step step;   /* the command that is in flight */
-	uint32_t item;    /* index of the rotation or airplane in the plan */
-	uint32_t at;      /* index of the plan's row (a leg) or pair (airplane and rotation) */
+	enum step step; /* the command that is in flight */
+	uint32_t item;  /* index of the rotation or airplane in the plan */
+	/* index in the plan of the row (a leg), or of the pair (an airplane and its sequence of
+	 * legs) */
+	uint32_t at;
 	uint32_t minutes; /* minimum ground time of the airplane's registration */
 };
 
@@ -133,7 +135,7 @@ static size_t pack_pair(const struct load *load, const struct lane *lane, uint8_
 	return flight__assign_rotation_to_airplane__pack(&command, out);
 }
 
-/* The command that each step sends. */
+/* The command that the loader sends for each kind of step. */
 static const struct {
 	const char *type, *name;
 	char kind; /* the entity's kind, for load_make_id */
@@ -148,7 +150,8 @@ static const struct {
 	[ADD_CAPITALS] = {"registration", "AddAirplaneToRegistration", 'a', pack_registration},
 };
 
-/* Builds the lane's command. Its id consists of the entity's id, the step, and the row or pair. */
+/* Builds the next command of the lane (one sequence of commands). The command id consists of the
+ * entity's id, the step, and lane->at, the step's current item. */
 static void load_make_message(
 	const struct load *load, const struct lane *lane, struct ld_message *out)
 {
@@ -220,7 +223,8 @@ static void move_on(struct load *load, struct lane *lane)
 /* ---- responses ------------------------------------------------------------------------------- */
 
 /* Returns true if a refusal means that the work is already done. If a load runs again after the
- * node has forgotten its command ids, its rotations already exist, and each leg overlaps itself. */
+ * node has forgotten its command ids, the rotations (sequences of flight legs) already exist, and
+ * each leg is refused for overlapping the copy that the earlier load added. */
 static bool is_there_already(
 	const struct load *load, const struct lane *lane, const struct troupe_answer *answer)
 {

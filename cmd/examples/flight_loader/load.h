@@ -19,9 +19,10 @@ struct ld_counters {
 	/* Legs that were added, and legs that were rejected because they overlap others of their
 	 * rotation. */
 	uint32_t accepted, rejected;
-	uint32_t commands;           /* commands of any kind that got a response */
-	double seconds;              /* elapsed since the first command */
-	uint32_t refused;            /* commands refused for a reason other than an overlap */
+	uint32_t commands; /* commands of any kind that got a response */
+	double seconds;    /* elapsed since the first command */
+	/* commands refused for a reason other than overlapping flight legs */
+	uint32_t refused;
 	char refusal[LD_TEXT_BYTES]; /* the reason of the first such refusal */
 };
 

@@ -38,8 +38,8 @@ void ld_dir_init(struct ld_dir *load_dir, const char *dir, const char *id);
  * RT_E_EXISTS, and changes nothing, if a load with this id exists. */
 RT_NODISCARD rt_err ld_dir_store(
 	const struct ld_dir *load_dir, int schedule_fd, int assignment_fd, struct rt_errinfo *info);
-/* Returns true if the existing load was made from files with the same content, or if its hash is no
- * longer stored. */
+/* Returns true if the two files have the content hash that is stored for the existing load. Also
+ * returns true if no hash is stored. */
 bool ld_dir_same(const struct ld_dir *load_dir, int schedule_fd, int assignment_fd);
 /* Writes the settings. From then on the load is resumed after a crash. */
 RT_NODISCARD rt_err ld_dir_commit(

@@ -20,12 +20,15 @@
 
 struct ld_row {
 	uint32_t leg;
-	uint32_t next; /* index of the next row of the same rotation, or LD_NONE */
+	/* index of the next row of the same rotation (sequence of flights), or LD_NONE */
+	uint32_t next;
 };
 struct ld_rotation {
 	char *label;
-	uint32_t first, last; /* indexes of the rotation's first and last row */
-	uint32_t airplane;    /* index of the airplane assigned last, or LD_NONE */
+	/* indexes of the first and last row of the rotation (a sequence of legs that one airplane
+	 * flies) */
+	uint32_t first, last;
+	uint32_t airplane; /* index of the airplane assigned last, or LD_NONE */
 };
 struct ld_pair { /* the assignment of an airplane to a rotation */
 	uint32_t rotation;
@@ -33,7 +36,8 @@ struct ld_pair { /* the assignment of an airplane to a rotation */
 };
 struct ld_airplane {
 	char *registration;
-	uint32_t first, last; /* indexes of the airplane's first and last pair */
+	/* indexes in plan->pairs of the airplane's first and last assignment */
+	uint32_t first, last;
 };
 
 struct ld_plan {
@@ -62,8 +66,9 @@ struct ld_files {
 	const char *schedule; /* path of the SSIM file. Both files may be compressed with gzip */
 	/* Path of the assignment file, or NULL. It is not read if the schedule is invalid. */
 	const char *assignment;
-	bool lenient;    /* skip invalid records; see ld_plan_good */
-	int32_t horizon; /* last day of open-ended periods; see ssim.h */
+	bool lenient; /* skip invalid records; see ld_plan_good */
+	/* the last day of a leg's period if the SSIM file gives it no end (ssim.h) */
+	int32_t horizon;
 };
 
 /* Reads the files and builds the plan. Returns RT_E_INVAL for a file of the wrong kind, or RT_E_IO,

@@ -23,7 +23,8 @@ void ld_names_done(struct ld_names *names);
 /* ---- an index of legs; each can be taken once, and equal legs are taken in file order ---- */
 struct ld_index {
 	const struct flight_dated_leg *legs; /* borrowed */
-	uint32_t *heads, *next;              /* chains of legs with the same hash */
+	/* Hash chains, as indexes of `legs`: each bucket's first leg, and each leg's successor. */
+	uint32_t *heads, *next;
 	uint32_t mask;
 	uint64_t seed;
 };

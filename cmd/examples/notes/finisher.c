@@ -39,7 +39,7 @@ static void finisher_react(const struct troupe_view_event *event, struct troupe_
 	const ProtobufCMessage *message = event->message;
 	const Notes__Sharded__Draft *draft = finisher_draft_of(event);
 	if (event->together[0] != '\0') {
-		return; /* The transaction has already done all steps of the change. */
+		return; /* The event is from a transaction, which has left no step to finish. */
 	}
 	if (draft != NULL && draft->note_id[0] != '\0') {
 		Notes__Sharded__Write write = NOTES__SHARDED__WRITE__INIT;
@@ -52,8 +52,8 @@ static void finisher_react(const struct troupe_view_event *event, struct troupe_
 	}
 }
 
-/* Releases the reserved subject if the note has refused the draft. Such a refusal is final, because
- * the note has changed since the draft was made. */
+/* If the note has refused the command Write, releases the subject line that was reserved for the
+ * draft. Such a refusal is final, because the note has changed since the draft was made. */
 static void finisher_outcome(const struct troupe_view_event *event,
 	const struct troupe_outcome *outcome, struct troupe_orders *orders)
 {

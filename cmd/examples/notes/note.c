@@ -26,8 +26,8 @@ struct holding {
 };
 struct note {
 	uint64_t seq; /* 0 until the note is first written */
-	/* `held` is the note's subject, and is empty once the note is permanently deleted. `freed`
-	 * is the subject that the last change gave up. */
+	/* `held` is the subject line that the note has reserved; it is empty once the note is
+	 * permanently deleted. `freed` is the subject line that the note's last change gave up. */
 	struct holding held, freed;
 	char *colour;
 };
@@ -110,7 +110,8 @@ static bool decide_write(
 	}
 	if (exists && strcmp(note->held.token, draft->token) == 0 &&
 		strcmp(note->held.subject, draft->subject) == 0) {
-		/* This is a retry of a draft that is already written. */
+		/* The note already has this draft's reservation token and subject, so the command
+		 * is a retry. */
 		reply_freed(out, as_message(&note->freed, &freed));
 		return true;
 	}

@@ -1,6 +1,7 @@
 /*
- * note.h - the aggregate "note", with one entity for each note. A note that takes a subject must
- * be written together with its reservation (subject.h), or after it.
+ * note.h - the aggregate "note", with one entity for each note. Subjects are unique. So a note that
+ * gets a new subject must be written after that subject has been reserved (subject.h), or in the
+ * same transaction as the reservation.
  */
 #ifndef CMD_EXAMPLES_NOTES_NOTE_H
 #define CMD_EXAMPLES_NOTES_NOTE_H

@@ -15,18 +15,22 @@
 enum stage {
 	READING,
 	WRITING,
-	RESERVING, /* reserves the new subject, outside a transaction */
-	RELEASING, /* releases the old subject, outside a transaction */
-	FINISHING, /* completes an interrupted change that holds the new subject */
-	UNDOING    /* releases the reservation of that interrupted change */
+	RESERVING, /* reserves the note's new subject, outside a transaction */
+	RELEASING, /* releases the note's old subject, outside a transaction */
+	/* completes another, interrupted change that has reserved the note's new subject */
+	FINISHING,
+	UNDOING /* completes an earlier, interrupted change that has reserved the new subject */
 };
 
 struct change {
 	enum stage stage;
-	/* `moves`: the note gets a new subject, reserved with the request's uuid as the token. */
+	/* `moves` is true if the note gets a new subject. The request's uuid identifies the
+	 * reservation of that subject. */
 	bool creates, moves;
 	uint64_t base, seq; /* the note's sequence number before and after the change */
-	char holder[128];   /* the token of the interrupted change, once one was found */
+	/* reservation token of an interrupted change that has reserved the wanted subject, once one
+	 * was found */
+	char holder[128];
 };
 _Static_assert(sizeof(struct change) <= TROUPE_HTTP_KEEP, "it has to fit");
 
@@ -77,8 +81,8 @@ static void sharded_send(const struct troupe_http_request *request, struct troup
 	}
 	const bool reserves = change->moves && change->stage != RESERVING;
 	const bool releases = old != NULL && (change->moves || body == NULL);
-	/* Two subjects with the same hash share an entity, which a transaction can call only
-	 * once. */
+	/* If the old and the new subject have the same hash, they share an entity. No transaction
+	 * is used then, because a transaction can call each entity only once. */
 	const bool together = (reserves || releases) && troupe_http_together_is_on(http) &&
 			      strcmp(new_id, old_id) != 0;
 	const ProtobufCMessage *reserve =
@@ -100,9 +104,9 @@ static void sharded_send(const struct troupe_http_request *request, struct troup
 	}
 }
 
-/* Starts the change, usually by reading the note with Begin. A deletion outside a transaction needs
- * no read, since its reply names the subject. So a caller whose token may not send Begin deletes
- * without a transaction. */
+/* Starts changing a note, usually by reading the note with the command Begin. A deletion outside a
+ * transaction needs no read, since its reply names the note's subject. So if the caller's token may
+ * not send Begin, the note is deleted without a transaction. */
 static void sharded_start(
 	const struct troupe_http_request *request, struct troupe_http *http, char *subject)
 {
@@ -131,7 +135,8 @@ static void sharded_respond(const struct troupe_http_request *request, struct tr
 	}
 }
 
-/* Returns true if the request applies only to the version of the note that it first read. */
+/* Returns true if the request has an If-Match other than "*". It then applies only to the version
+ * of the note that it first read. */
 static bool sharded_is_pinned(struct troupe_http *http)
 {
 	const char *match = troupe_http_request_header(http, "If-Match");
@@ -160,8 +165,9 @@ static void sharded_refused(
 	const struct troupe_http_answer *answer = &request->answer;
 	const Notes__Sharded__Draft *holder = TROUPE_AS(notes__sharded__draft, answer->message);
 	if (change->stage == FINISHING) {
-		/* The interrupted change cannot be completed, because its note has changed since.
-		 * So release the subject that it has reserved. */
+		/* This request tried to finish another request's interrupted change, but that
+		 * change's note has changed since. So release the unique subject that it
+		 * reserved. */
 		sharded_release(http, change, UNDOING, subject, change->holder);
 	} else if (holder != NULL && holder->note_id[0] != '\0' && change->holder[0] == '\0') {
 		memcpy(change->holder, holder->token,
@@ -191,8 +197,9 @@ void notes_sharded_change(const struct troupe_http_request *request, struct trou
 	if (request->body != NULL && !notes_take_body(request, http, subject)) {
 		return;
 	}
-	/* A Delete that emitted no event was taken for a retry: an earlier attempt of this request
-	 * may have used the same command id for the command Begin. */
+	/* If a Delete emitted no event, the node deduplicated it as a retry, so start over: an
+	 * earlier attempt of this request may have used the same command id for the command
+	 * Begin. */
 	const bool is_not_deleted =
 		request->body == NULL && change->stage == WRITING && answer->events == 0;
 	if (answer->refused) {

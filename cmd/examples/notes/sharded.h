@@ -2,10 +2,11 @@
  * sharded.h - the HTTP handlers that create, update and delete sharded notes, where each note is
  * its own entity.
  *
- * A change is one transaction: it reserves the new subject, writes the note and releases the old
- * subject. Until the feature "together" is on, these commands are sent one by one, and after a
- * crash a process manager sends the rest (finisher.c). A request that needs the subject meanwhile
- * does not wait: it completes the interrupted change itself, or releases the subject.
+ * A note's subject line is reserved in an entity of the type "subject". Changing a note is one
+ * transaction: it reserves the new subject, writes the note and releases the old subject. Until the
+ * feature "together" is on, these commands are sent one by one, and after a crash a process manager
+ * sends the rest (finisher.c). A request that finds its subject reserved by such an interrupted
+ * change does not wait: it completes that change itself, or releases the reservation.
  */
 #ifndef CMD_EXAMPLES_NOTES_SHARDED_H
 #define CMD_EXAMPLES_NOTES_SHARDED_H

@@ -34,7 +34,8 @@ static bool subject_decide(
 	const Notes__Sharded__Release *release =
 		TROUPE_AS(notes__sharded__release, command->message);
 	if (release != NULL) {
-		/* Do nothing if the subject is already released, or has a newer reservation. */
+		/* Emit nothing if the note's subject is not reserved, or a newer token has reserved
+		 * it. */
 		size_t at = subject_find(state, release->subject);
 		return at == state->n_held || strcmp(state->held[at]->token, release->token) != 0 ||
 		       TROUPE_EMIT(out, notes__sharded__subject_released,

@@ -90,7 +90,7 @@ static enum tr_exit audit_find(
 {
 	struct troupe_client *client = tr_client_open(options);
 	enum tr_exit code = client != NULL ? TR_DONE : TR_USAGE;
-	uint64_t last = 0; /* the last entry known to be earlier */
+	uint64_t last = 0; /* the last entry known to be older than time_ms */
 	bool grows = true;
 	for (uint64_t step = 1; code == TR_DONE && step > 0; step = grows ? 2 * step : step / 2) {
 		bool before = false;

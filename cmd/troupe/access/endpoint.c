@@ -33,7 +33,9 @@ static struct {
 	char own[sizeof("ipc://") + sizeof(((struct sockaddr_un *)NULL)->sun_path)];
 	bool has_token;
 	struct tr_context context;
-	char ca_source[96]; /* names the context in errors if its CA is used; otherwise "" */
+	/* If the CA comes from `context`, a text that names the context in error messages;
+	 * otherwise "". */
+	char ca_source[96];
 } endpoint;
 
 void tr_endpoint_protect_secrets(void)
@@ -171,7 +173,8 @@ rt_err tr_endpoint_read_token_file(
 {
 	struct stat file;
 	struct termios usual;
-	/* Check the kind of file first: a named pipe must be opened only once. */
+	/* Open the path to test for a terminal only if it is a character device. A named pipe must
+	 * be opened only once, when the token is read. */
 	const bool may_ask =
 		isatty(STDERR_FILENO) == 1 && stat(path, &file) == 0 && S_ISCHR(file.st_mode);
 	const int fd = may_ask ? open(path, O_RDONLY | O_NOCTTY | O_CLOEXEC) : -1;
@@ -203,7 +206,9 @@ static rt_err endpoint_read_token(const struct tr_options *options, struct rt_er
 static void endpoint_export_trust(const struct pr_trust *trust)
 {
 	if (trust->file.path[0] != '\0') {
-		return; /* Keep the path: clients reread the file when a node is not trusted. */
+		/* Leave the CA as a path, so that clients can reread the file if a node's
+		 * certificate fails verification. */
+		return;
 	}
 	if (trust->pem.size > 0) {
 		char *pem = RT_MUST(strndup((const char *)trust->pem.data, trust->pem.size));

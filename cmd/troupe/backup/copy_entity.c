@@ -124,8 +124,9 @@ static void copying_add(
 	}
 }
 
-/* Returns the malloc'd `owners` for the copy's first record. It gets a hash of the original
- * entity's id, because that id may identify a person whom a later erasure names. */
+/* Returns the malloc'd field `owners` (whose personal data a record holds) for the copy's first
+ * record. If the copy has a new id, the field also gets a hash of the original entity's id, because
+ * that id may identify a person whom a later erasure names. */
 static struct rt_bytes copying_owners(const struct copying *copying, const struct ps_record *first)
 {
 	struct rt_bytes owners = rt_bytes_dup(first->owners), type, id;
@@ -246,7 +247,7 @@ static enum tr_exit copying_read(struct copying *copying, struct ps_backup *back
 				     &copying->info)
 			   : err;
 	err = err == RT_OK ? copying->err : err;
-	copying->point->most[copying->shard] = most; /* tr_point_includes has changed it */
+	copying->point->most[copying->shard] = most; /* undoes the change by tr_point_includes */
 	if (err == RT_OK && (copying->events == 0 || copying->events < copying->point->seq)) {
 		err = rt_errinfo_set(&copying->info, RT_E_NOTFOUND,
 			"%s has %" PRIu64 " events in %s%s", copying->options->backup.only,

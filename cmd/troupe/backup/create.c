@@ -29,7 +29,9 @@
 #define PAGE_BUSY   2u
 #define PAGE_PAGES  3u
 #define PAGE_SWEEP  4u
-#define PARTS_MAX   4u /* most parts that one backup adds while sweeps keep overtaking it */
+/* A backup adds another part if a sweep removed records while it was copying them. This is the most
+ * parts that it adds. */
+#define PARTS_MAX   4u
 
 struct backup_job {
 	const struct tr_options *options;
@@ -44,11 +46,15 @@ struct backup_job {
 	struct {
 		uint64_t offset;
 		bool known;
-	} * asked; /* each log's end, as reported in the current round */
+		/* each log's end, as reported in the current one of the three readings (struct
+	 * ps_backup_end) */
+	} * asked;
 	uint64_t time_ms;
 	uint64_t left, said_ms; /* records left to copy; when progress was last printed */
 	struct tr_throttle throttle;
-	bool continues; /* true if the previous part was overtaken by a sweep */
+	/* True if this part follows one during whose copying a sweep removed records (see
+	 * `overtaken`). */
+	bool continues;
 	/* True if a sweep overtook the copying: the part may lack both the records that the sweep
 	 * removed and the record of the sweep itself. */
 	bool overtaken;
@@ -199,8 +205,9 @@ static bool backup_job_continues(
 	       (ps_record_decode(bytes, &record) == RT_OK && record.needs_sweep > known->offset);
 }
 
-/* Adds a page of records to the backup, and advances *at past them. The record at known->offset is
- * the last of the previous part: it is compared with its hash, and only a full part adds it. */
+/* Adds a page of records to the backup, and advances *at past them. The record at known->offset
+ * ended the previous backup run (part), and is checked against the hash stored then. Only a full
+ * backup adds that record again. */
 static enum tr_exit backup_job_add_page(struct backup_job *job, uint32_t log,
 	const struct ps_backup_end *known, const struct troupe_answer *answer, uint64_t *at)
 {
@@ -222,8 +229,8 @@ static enum tr_exit backup_job_add_page(struct backup_job *job, uint32_t log,
 		load_sample.pages_us =
 			field.number == PAGE_PAGES ? field.value : load_sample.pages_us;
 		/* A sweep since the backup began may have removed records that are not copied yet.
-		 * That does not matter for the meta group, whose log is complete even without the
-		 * records of its sweeps. */
+		 * That does not matter for the meta group, whose log is usable even if the backup
+		 * lacks the records that describe its sweeps. */
 		job->overtaken =
 			job->overtaken ||
 			(field.number == PAGE_SWEEP && field.value > job->ends[log].first_asked &&
@@ -305,9 +312,9 @@ static enum tr_exit backup_job_add_part(struct backup_job *job)
 				 ps_backup_finish(job->backup, time_ms, job->ends, &info), &info);
 }
 
-/* Adds a part (one increment) to the backup. If a sweep removes records during the copying, that
+/* Adds a part (one increment) to the backup. If a sweep removes records while they are copied, that
  * part can be restored only together with the sweep's own record, so another part is added at once.
- * No backup set expires until then. */
+ * No older backup set expires until that part is written. */
 static enum tr_exit backup_job_add_parts(struct backup_job *job)
 {
 	for (uint32_t i = 0; i < PARTS_MAX; i++) {

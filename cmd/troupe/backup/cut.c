@@ -115,7 +115,8 @@ static bool cut_lacks(const struct walk *walk)
 	return lacks;
 }
 
-/* Extends the cut in the shards that lack records, or in every shard if `all` is true. */
+/* Extends the cut, the prefix of each log to restore, in the shards where it ends before
+ * walk->wanted. If `all` is true, extends it in every shard. */
 static rt_err cut_grow(struct walk *walk, bool all)
 {
 	const struct tr_cut *cut = walk->cut;
@@ -157,10 +158,10 @@ static bool walk_see_later(struct walk *walk, const struct tr_stored *stored)
 	return true;
 }
 
-/* Extends the cut to a process manager's command that precedes a record of the cut, whose time is
- * before_ms. The backup reads each log's end three times (struct ps_backup_end). A command beyond
- * the second reading may lack its own causes in the backup, so it gets no allowance for clock
- * skew. */
+/* Extends the cut to include a process manager's command, if it was written no later than
+ * before_ms, the time of a record already in the cut. The comparison allows for clock skew only if
+ * the command lies within the second of the backup's three readings of its log's end (struct
+ * ps_backup_end). For a later command, the backup may lack the command's own causes. */
 static void walk_want_order(struct walk *walk, const struct tr_order *order, uint64_t before_ms)
 {
 	const struct ps_backup_part *last = &walk->cut->backup->parts[cut_last_part(walk->cut)];

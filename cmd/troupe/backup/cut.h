@@ -26,12 +26,12 @@ struct tr_cut {
 	void *arg;
 
 	uint64_t *ends; /* for each shard, the last offset in the cut */
-	/* Records after the restore point that are included because other records depend on
-	 * them. */
+	/* The number of records after the restore point that the cut includes anyway, because other
+	 * records depend on them. */
 	uint64_t causes;
 	uint32_t part; /* index of the first backup part that contains the whole cut */
-	/* Commands of process managers that are outside the cut although their event is inside it.
-	 * Only the backup parts up to `part` are searched. */
+	/* Commands of process managers that the restore drops although it keeps the event that
+	 * triggered them. Only the backup parts up to `part` are searched. */
 	struct tr_orders orders;
 };
 

@@ -127,8 +127,9 @@ void tr_erase_again_take_meta(struct tr_erase_again *again, const struct ps_reco
 	}
 }
 
-/* Adds a C module's type to the catalog, like a worker's type. Its markers of personal fields are
- * passed separately, because the markers from earlier builds may not match the declaration. */
+/* Adds a C module's type to the catalog, like a worker's type, but without its markers of personal
+ * fields. The markers go into request.marks instead, because those from earlier builds may not
+ * match the declaration. */
 static void again_declare(struct tr_erase_again *again, struct rt_bytes declaration)
 {
 	Troupe__Work__Type *type =
@@ -146,8 +147,8 @@ static void again_declare(struct tr_erase_again *again, struct rt_bytes declarat
 	troupe__work__type__free_unpacked(type, NULL);
 }
 
-/* Returns true if a later attempt has made up for this incomplete erasure, by changing all entities
- * of the people that it names. */
+/* Returns true if this incomplete erasure need not be repeated: for every person that it names, a
+ * later erasure has changed all entities. */
 static bool again_is_made_up_for(struct tr_erase_again *again, const struct again_erasure *logged)
 {
 	bool is = true;
@@ -325,8 +326,8 @@ static bool again_finish(struct again_pass *pass, struct again_entity *entity)
 	entity->has_ended = false;
 	entity->draft =
 		goes_on ? ac_draft_new(&pass->again->plan, entity->pid, entity->last) : NULL;
-	/* Advance the time, from which replacement values are derived, so that the next patch uses
-	 * different ones. */
+	/* The values that replace erased data are derived from now_ms. Advance it, so that the next
+	 * patch uses different values. */
 	pass->again->plan.now_ms += drafted.events;
 	return goes_on;
 }
@@ -346,8 +347,9 @@ rt_err tr_erase_again_run(struct tr_erase_again *again, const struct tr_erase_ag
 		pass.drafts = true) {
 		err = ps_backup_read(shard->backup, shard->shard, 1, again_visit, &pass, info);
 		if (err == RT_OK && !pass.drafts && pass.owned.count > 0) {
-			/* Read again: the log of removals says whose data a deleted entity held
-			 * only after the scan has passed its tombstone. */
+			/* Scan again: the log of removals says whose data a deleted entity held,
+			 * but the first scan reaches that entry only after the entity's
+			 * tombstone. */
 			err = ps_backup_read(
 				shard->backup, shard->shard, 1, again_visit, &pass, info);
 		}
@@ -379,8 +381,8 @@ struct again_history {
 	struct rt_errinfo *info;
 };
 
-/* Starts building a new patch if none is being built, or if the record begins a new entity with the
- * same id. */
+/* Starts building a new patch if none is being built, or if the record has event 1, which means
+ * that a new entity has reused the id. */
 static void again_begin_history(struct again_history *history, const struct ps_record *record)
 {
 	if (history->draft == NULL || record->first_seq == 1) {

@@ -22,8 +22,10 @@ struct tr_erase_again {
 	Troupe__Sweeps__Start request;
 	struct ac_plan plan;
 	uint64_t unfinished; /* number of incomplete erasures, which are not repeated */
-	uint64_t newest_ms;  /* start time of the newest erasure after after_ms, or 0 */
-	bool has_redactions; /* a redaction follows after_ms; the restore cannot draft its patch */
+	/* start time of the newest erasure that is later than `after_ms`; 0 if none is */
+	uint64_t newest_ms;
+	/* there is a redaction after after_ms, whose patch the restore cannot build */
+	bool has_redactions;
 };
 
 void tr_erase_again_init(struct tr_erase_again *again, uint64_t after_ms, uint32_t shard_count);

@@ -20,8 +20,10 @@ struct erasures_entity {
 	struct rt_bytes pid;
 	uint32_t shard;
 	uint64_t patched, deleted; /* offsets of its newest patch and tombstone, or 0 */
-	uint64_t drafted;          /* the last offset that the restore's own patches change, or 0 */
-	uint64_t ends;             /* the offset of its last restored tombstone, or 0 */
+	/* the entity's last offset that an erasure repeated by the restore changes, or 0 */
+	uint64_t drafted;
+	/* The offset of its last tombstone that the restore includes, or 0. */
+	uint64_t ends;
 	bool is_restored, is_erased;
 	bool is_named; /* the entity names a person who was erased after the restore point */
 };
@@ -32,12 +34,15 @@ struct erasures_scan {
 	uint64_t least; /* the restore has at least the records up to this offset */
 	bool undoes;    /* --undo-erasures: ignore erasures after the offset `least` */
 	bool has_patches;
-	bool is_newest;     /* no newer backup was read, so this one says what to erase again */
-	bool has_read_meta; /* a newer backup than the chosen one was read */
+	/* True if this is the newest backup read, whose meta log lists the erasures that the
+	 * restore must repeat. */
+	bool is_newest;
+	/* a backup newer than the one being restored was scanned for erasures */
+	bool has_read_meta;
 };
 
-/* Scans the meta log for erasures. A leader notes each erasure there, so if there is no such note,
- * the shards' older records need not be read. */
+/* Scans the meta group's log for erasures. A shard's leader records each erasure there, so if that
+ * log has none, the shards' older records need not be read. */
 static bool erasures_visit_meta(void *arg, uint64_t offset, struct rt_bytes bytes)
 {
 	struct erasures_scan *scan = arg;
@@ -140,8 +145,8 @@ static rt_err erasures_scan_backup(struct erasures_scan *scan, struct ps_backup 
 		scan->least = point->least[scan->shard];
 		const uint64_t from = scan->has_patches ? 1 : scan->least + 1;
 		RT_TRY(ps_backup_read(backup, scan->shard, from, erasures_visit, scan, info));
-		/* An erasure's patches can exist before the meta log notes the erasure. Each patch
-		 * builds on earlier ones, so reread the whole shard. */
+		/* The shard can have patches although the meta group's log has no erasure yet. Each
+		 * patch builds on earlier ones, so reread the shard from its start. */
 		if (from > 1 && scan->erasures->patches[scan->shard].count > 0) {
 			RT_TRY(ps_backup_read(backup, scan->shard, 1, erasures_visit, scan, info));
 		}
@@ -177,7 +182,8 @@ static void erasures_note_named(void *arg, struct rt_bytes pid, uint64_t patched
 	entity->shard = scan->shard;
 	entity->drafted = patched;
 	/* A restore point given as a feed position has no time (after_ms is 0), so the erasure may
-	 * precede that point. The entity then counts only if the restore had to patch it. */
+	 * precede that point. The entity then counts as affected by a later erasure only if the
+	 * restore had to patch it. */
 	entity->is_named = patched != 0 || scan->erasures->again.after_ms != 0;
 }
 
@@ -215,7 +221,7 @@ void tr_erasures_read(struct tr_erasures *erasures, const struct tr_options *opt
 	rt_err err = erasures_scan_backup(&scan, backup, point, &info);
 	tr_erase_again_prepare(&erasures->again);
 	/* Prefer the newest increment of the same full backup: it may be the only one that says
-	 * which person a value belongs to. */
+	 * which person an erased value belongs to. */
 	const bool goes_on = newest == RT_OK && erasures->newest != NULL &&
 			     erasures->newest->parts[0].number == backup->parts[0].number;
 	err = err == RT_OK ? erasures_draft(&scan, goes_on ? erasures->newest : backup, &info)
@@ -335,8 +341,8 @@ bool tr_erasures_come_later(
 bool tr_erasures_any_comes_later(const struct tr_erasures *erasures, const uint64_t *ends)
 {
 	const struct erasures_entity *entity;
-	/* An erasure after the restore point counts even without a patch: it writes none if its
-	 * entities were deleted before it. */
+	/* An erasure after the restore point counts even if the backup has no patch for it: an
+	 * erasure writes no patch for entities that were already deleted. */
 	bool does = erasures->again.after_ms != 0 && erasures->again.erasures.count > 0;
 	for (size_t cursor = 0;
 		!does && (entity = ps_pid_table_next(&erasures->logged, &cursor)) != NULL;) {

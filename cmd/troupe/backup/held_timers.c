@@ -1,4 +1,5 @@
-/* held_timers.c - tracks the timer rows of erased entities through the restored records. */
+/* held_timers.c - follows the timers of erased entities while a restore reads the records, in order
+ * to suspend those that are still set. */
 #include "cmd/troupe/backup/held_timers.h"
 
 #include <stdio.h>
@@ -15,7 +16,8 @@ struct held_row {
 	struct rt_bytes key; /* the shard, the row's persistence id and its name */
 	uint32_t shard;
 	uint64_t ticket;
-	bool is_lock;           /* a transaction's lock, which is not suspended like a timer */
+	/* The row is a transaction's lock, which is kept unchanged. Other rows are suspended. */
+	bool is_lock;
 	struct rt_bytes timers; /* the packed row to write; malloc'd */
 };
 
@@ -63,8 +65,9 @@ static struct ps_timer held_hold(struct ps_timer timer)
 	return timer;
 }
 
-/* Forgets the timers that a sweep's record shows to have ended. The record that ended such a timer
- * may have been swept before it was backed up. */
+/* A sweep's record lists the timers that are still pending in its range of offsets. Forgets the
+ * other timers that were set in that range: they have ended, and the record that ended one may have
+ * been swept before it was backed up. */
 static void held_take_sweep(struct tr_held_timers *held, const struct tr_stored *stored)
 {
 	struct ps_sweep_record sweep = {.offset = stored->offset};
@@ -121,8 +124,8 @@ void tr_held_timers_take(struct tr_held_timers *held, const struct tr_stored *st
 	}
 }
 
-/* The timers of an entity that is already deleted at the restore point are not held: they never
- * fire, and are removed with the entity's history. */
+/* The timers of an entity that is already deleted at the restore point need not be suspended: they
+ * never fire, and are removed with the entity's history. */
 void tr_held_timers_conclude(struct tr_held_timers *held, const uint64_t *ends)
 {
 	struct held_row *row;

@@ -23,7 +23,8 @@ struct tr_held_timers {
 
 struct tr_open_lock {
 	struct ps_timer row;
-	/* The record that the entity writes if the transaction commits, with the lock's offset. */
+	/* The record that the entity writes if the transaction commits. Its offset here is that of
+	 * the lock. */
 	struct tr_stored prepared;
 	struct ps_together together;
 };
@@ -32,10 +33,12 @@ void tr_held_timers_init(struct tr_held_timers *held, struct tr_erasures *erasur
 void tr_held_timers_done(struct tr_held_timers *held);
 /* Tracks the timer rows that a record sets or clears. Call it for each restored record. */
 void tr_held_timers_take(struct tr_held_timers *held, const struct tr_stored *stored);
-/* Fills in `rows` and `count`. `ends` has the last restored offset of each shard. */
+/* Collects in held->rows the timers that the restore must suspend, and sets held->count. `ends` has
+ * the last restored offset of each shard. */
 void tr_held_timers_conclude(struct tr_held_timers *held, const uint64_t *ends);
-/* Appends to `out` the timers of a record that is written after the restore. Those that may contain
- * values erased after the restore point are appended in suspended form. */
+/* Appends to `out` the timers of a record that will be written only after the restore. A timer that
+ * may contain values erased after the restore point is marked as suspended, so that it waits for an
+ * operator to release it. */
 void tr_held_timers_hold(struct tr_held_timers *held, const struct ps_record *record,
 	const uint64_t *ends, struct pr_buffer *out);
 /* Iterates over the transaction locks that are open at the restore point. Finds none unless

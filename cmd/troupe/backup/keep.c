@@ -100,8 +100,9 @@ rt_err tr_keep_read(const struct tr_options *options, const char *path, struct p
 	return out->keys != NULL ? keep_check_keys_path(out->keys, path, info) : RT_OK;
 }
 
-/* The current key is checked even if a new backup set is due. Otherwise the next key would silently
- * be written to a mistyped or unmounted directory. */
+/* Checks that the encryption key of the current backup set can be found, even if a new set is due.
+ * Otherwise the new set's key would silently be written to a mistyped or unmounted key
+ * directory. */
 rt_err tr_keep_check_keys(
 	struct ps_backup *backup, const struct ps_retention *retention, struct rt_errinfo *info)
 {

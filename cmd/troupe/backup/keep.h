@@ -9,8 +9,8 @@
 #include "persistence/backup/retention.h"
 #include "proto/json.h"
 
-/* Reads the options for the backup at the absolute `path`. Returns RT_E_INVAL if they are invalid,
- * or do not suit that path. */
+/* Reads --keep, --full and --keys for the backup at the absolute `path`. Returns RT_E_INVAL if they
+ * are invalid or do not suit that path, such as --keep for a backup that is a single file. */
 RT_NODISCARD rt_err tr_keep_read(const struct tr_options *options, const char *path,
 	struct ps_retention *out, struct rt_errinfo *info);
 /* Checks that the backup can be extended with the keys of --keys, or without that option. */

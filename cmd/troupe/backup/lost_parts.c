@@ -1,4 +1,5 @@
-/* lost_parts.c - counts the events of each transaction until all of them have been restored. */
+/* lost_parts.c - finds partly restored transactions, by comparing the number of restored events of
+ * each transaction with its total. */
 #include "cmd/troupe/backup/lost_parts.h"
 
 #include <inttypes.h>

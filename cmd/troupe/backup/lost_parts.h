@@ -18,8 +18,9 @@ struct tr_lost_parts { /* must start zeroed */
 
 /* Counts a record's events toward its transaction. Call it for each restored record. */
 void tr_lost_parts_take(struct tr_lost_parts *parts, const struct ps_record *record);
-/* Appends the incomplete transactions, as a line of text or as the JSON member "torn". Lists none
- * unless `has_loss` is true. */
+/* Appends the transactions of which only some parts were restored, as a line of text or as the JSON
+ * member "torn". Lists none unless `has_loss` says that a sweep removed records that the restore
+ * needs. */
 void tr_lost_parts_report(
 	const struct tr_lost_parts *parts, bool has_loss, bool json, struct pr_buffer *out);
 void tr_lost_parts_done(struct tr_lost_parts *parts);

@@ -49,7 +49,8 @@ static rt_err locks_find_release(
 	return ps_backup_read(backup, lock->shard, lock->offset + 1, locks_visit, search, info);
 }
 
-/* Returns the encoded record, malloc'd. Its timers that may send erased values are suspended. */
+/* Returns the encoded record, malloc'd. In the result, those of the record's timers that could send
+ * erased personal data are suspended. */
 static struct rt_bytes locks_pack(
 	struct tr_held_timers *held, struct ps_record record, const uint64_t *ends)
 {
@@ -67,10 +68,10 @@ static struct rt_bytes locks_pack(
 	return rt_bytes_of(bytes, size);
 }
 
-/* Erases values in the record that waits in a transaction's lock (the prepared record), with the
- * patches of the record that later releases the lock. A sweep may have kept those patches out of
- * the backup, so the restore erases any remaining values with a patch of its own (erase_again.h).
- * `stored` is valid after an error too. */
+/* Erases values in a prepared record: the record that a transaction's lock holds until the verdict.
+ * Applies to it the patches that were made for the later record which releases the lock. A sweep
+ * may have kept those patches out of the backup, so the restore erases any remaining values with a
+ * patch of its own (erase_again.h). `stored` is valid after an error too. */
 static rt_err locks_patch(struct tr_erasures *erasures, struct ps_backup *backup,
 	const uint64_t *ends, const struct tr_open_lock *lock, struct tr_stored *stored,
 	struct rt_errinfo *info)
@@ -100,7 +101,8 @@ static void locks_complete(struct tr_held_timers *held, struct ps_backup *backup
 	struct tr_stored stored = lock->prepared;
 	struct ps_timer row = lock->row;
 	struct rt_errinfo why = {0};
-	/* The record that waits in the lock may be the entity's first to name an erased person. */
+	/* The record that the locked entity writes if the transaction commits may be its first
+	 * record to name an erased person. */
 	if ((tr_erasures_concern(held->erasures, stored.record.pid) ||
 		    ac_subjects_are_named(&held->erasures->again.plan.subjects, &stored.record)) &&
 		locks_patch(held->erasures, backup, ends, lock, &stored, &why) != RT_OK) {
@@ -125,10 +127,9 @@ static void locks_note_verdict(struct locks_reading *reading, struct rt_bytes pa
 	}
 }
 
-/* Learns whether transactions have committed, both from their entities' records and from the timer
- * rows that store the decision (verdict rows), because either can be missing. A sweep may leave
- * only the row of such a record, and a recovery can bring back a lock whose verdict row was
- * cleared. */
+/* Learns whether transactions have committed. Reads both the entities' records and the timer rows
+ * that store verdicts, because either can be missing: a sweep may reduce a record to its timer
+ * rows, and a recovery can bring back a lock whose verdict row was already cleared. */
 static bool locks_visit_restored(void *arg, uint64_t offset, struct rt_bytes bytes)
 {
 	struct locks_reading *reading = arg;
@@ -159,9 +160,9 @@ rt_err tr_open_locks_erase(struct tr_held_timers *held, struct ps_backup *backup
 	for (size_t cursor = 0; tr_held_timers_next_lock(held, &cursor, &lock);) {
 		(void)ps_pid_table_put(
 			&reading.verdicts, rt_bytes_of(lock.together.id, PR_TOGETHER_ID));
-		/* An erasure newer than the lock counts too: a restore point given as a feed
-		 * position has no time, and erasing entities that were already swept leaves no
-		 * patch. */
+		/* Also compare each lock's time with the newest erasure's, because the test above
+		 * can miss an erasure: a restore point given as a feed position has no time, and
+		 * erasing entities that were already swept leaves no patch. */
 		follows =
 			follows || held->erasures->again.newest_ms >= lock.prepared.record.time_ms;
 	}

@@ -11,7 +11,8 @@
 #include "proto/validate.h"
 #include "runtime/base/array.h"
 
-/* The most events that a restore reopens as unfinished in one row (Finished.except). */
+/* The most events that a restore marks as unfinished again, so that their process manager reruns
+ * them, in one row (Finished.except). */
 #define REOPENED_MAX 1024u
 
 bool tr_order_of(const struct tr_stored *stored, struct tr_order *out)
@@ -23,8 +24,8 @@ bool tr_order_of(const struct tr_stored *stored, struct tr_order *out)
 						       stored->record.depends_on, &out->event)) {
 		return false;
 	}
-	/* The built-in aggregate "$journal" (journal_type.h) may have an entry for a command. It
-	 * has the same command id, and sorts just before the command. */
+	/* The built-in aggregate "$journal" (journal_type.h) may have recorded the command, under
+	 * the same command id. Doubling the number lets that entry sort just before the command. */
 	struct rt_bytes type, id;
 	ac_pid_split(stored->record.pid, &type, &id);
 	out->number = 2 * ac_job_command_number(stored->record.command_id) +
@@ -139,7 +140,9 @@ static struct rt_bytes orders_lower(const struct tr_orders *orders, uint32_t key
 	return payload;
 }
 
-/* Adds the events whose commands the restore leaves out to the row's unfinished events. */
+/* `row` lists the events that a process manager has finished: all up to `upto`, apart from those in
+ * `except`. Adds to `except` each event that caused a command which the restore leaves out, so that
+ * the event counts as unfinished. */
 static void orders_add_exceptions(const struct tr_orders *orders, Troupe__Consumer__Finished *row)
 {
 	const struct tr_order least = {

@@ -17,8 +17,9 @@
 struct tr_order {
 	/* The event that caused the command, and the process manager that sent the command. */
 	struct ac_process_step event;
-	uint32_t number; /* sorts the commands for that event in the order of sending */
-	uint32_t shard;  /* the shard that holds the command's record */
+	/* orders the commands that one event caused, in the order in which they were sent */
+	uint32_t number;
+	uint32_t shard; /* the shard that holds the command's record */
 	uint64_t offset, time_ms;
 };
 

@@ -139,8 +139,8 @@ static rt_err point_read_time(
 	return point_check_not_empty(backup, out, info);
 }
 
-/* Rejects an offset beyond the second of the backup's three readings of the log's end (struct
- * ps_backup_end). The backup may lack the causes of the records beyond it. */
+/* Rejects an offset too close to the end of the backup. A backup samples each log's end three times
+ * (struct ps_backup_end), and may lack the causes of the records beyond the second sample. */
 static rt_err point_check_place(
 	const struct ps_backup *backup, uint32_t shard, uint64_t offset, struct rt_errinfo *info)
 {

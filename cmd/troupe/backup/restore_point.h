@@ -24,11 +24,14 @@ struct tr_term {
 };
 
 struct tr_point {
-	uint64_t *least, *most; /* offsets, one for each shard */
+	/* Offsets, one for each shard. Records up to `least` belong to the restore point. So do
+	 * those up to `most`, until one is newer than time_ms. */
+	uint64_t *least, *most;
 	/* For each shard, the feed position's history mark, which tells apart logs that have
 	 * diverged after a restore (proto/position.h); 0 if the position has none. */
 	uint32_t *marks;
-	/* For each shard with a history mark, the Raft term of the last record checked. */
+	/* For each shard with an entry in `marks`, the Raft term of the last record that was
+	 * checked against that mark. */
 	struct tr_term *terms;
 	uint64_t time_ms;
 	uint64_t seq; /* the sequence number that --at named; 0 if it named none */

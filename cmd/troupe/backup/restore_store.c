@@ -11,8 +11,8 @@
 
 #define SAY_EVERY (1u << 20) /* records between progress messages */
 
-/* Notes the newest sweep that has removed data from the shard. A record in which a sweep has only
- * erased values does not count, because the restore would erase those values too. */
+/* Notes the newest sweep that has removed data from the shard. Ignores a record in which a sweep
+ * has only replaced personal values, because the restore repeats such erasures anyway. */
 static void restoring_note_sweep(struct tr_restoring *restoring, const struct tr_stored *stored)
 {
 	const struct ps_record *record = &stored->record;

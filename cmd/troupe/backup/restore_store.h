@@ -40,7 +40,8 @@ void tr_restoring_init(struct tr_restoring *restoring, const struct tr_options *
 /* Creates, fills and closes the store in `dir`. Call it once. */
 RT_NODISCARD rt_err tr_restoring_fill(
 	struct tr_restoring *restoring, const char *dir, struct rt_errinfo *info);
-/* Returns true if a later sweep had removed records of the cut before they were backed up. */
+/* Returns true if records that the restore needs are missing, because a sweep after the restore
+ * point removed them before they were backed up. */
 bool tr_restoring_has_loss(const struct tr_restoring *restoring);
 void tr_restoring_done(struct tr_restoring *restoring);
 

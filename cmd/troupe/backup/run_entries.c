@@ -6,7 +6,8 @@
 #include "actors/system/stored_run.h"
 
 struct entry {
-	struct rt_bytes id; /* the command's id, as if no restore or recovery had forked the log */
+	/* the command's id, with its count of earlier restores and recoveries set to 0 */
+	struct rt_bytes id;
 	uint32_t shard;
 	uint64_t trigger, offset;
 	bool is_wanted;

@@ -14,7 +14,8 @@
 #define TR_STAGES_MAX 64u
 #define TR_NEVER      UINT64_MAX
 
-/* One stage, in which the level changes linearly from `from` to `to`. */
+/* One stage of a load test, in which the load level (a rate of calls, or a number of callers)
+ * changes linearly from `from` to `to`. */
 struct tr_stage {
 	uint64_t begin_ns, end_ns;
 	double from, to;

@@ -81,8 +81,9 @@ static enum tr_exit stop_check_judge(
 	return TR_REFUSED;
 }
 
-/* Runs one round: fetches a status, and compares the following statuses with it. Rounds are short,
- * so that "caught up" never refers to an old commit index. */
+/* Runs one round of the check: fetches the cluster's status as a baseline, and then polls further
+ * statuses and compares each with it. A replica is judged against the baseline's commit index, so
+ * rounds are short to keep that index recent. */
 static enum tr_exit stop_check_round(struct stop_check *check)
 {
 	struct tr_topology earlier, later;

@@ -41,8 +41,8 @@ static rt_err read_one(
 	}
 	struct tr_hash *out = &hashes->of[shard];
 	if (again && !out->asked) {
-		/* This shard was not requested again, and may have grown since: keep its first
-		 * hash. */
+		/* The second request did not ask for this shard, whose log may have grown since the
+		 * first request. Keep the hash from the first response. */
 		return RT_OK;
 	}
 	out->there = true;

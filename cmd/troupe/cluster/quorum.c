@@ -91,8 +91,8 @@ static bool quorum_includes(const struct tr_group *group, enum membership which,
 	       (which != MEMBERS_VOTERS && tr_group_targets(group, node));
 }
 
-/* Returns the size of the membership. Sets *out_left to the number of its caught-up replicas, not
- * counting the stopped node. */
+/* Returns how many nodes the group has in the membership `which`: its voters, its target placement,
+ * or both. Sets *out_left to how many of them are caught up, not counting the node `stopped`. */
 static size_t quorum_count(const struct tr_quorum_evidence *evidence, const struct tr_group *group,
 	enum membership which, uint64_t stopped, size_t *out_left)
 {

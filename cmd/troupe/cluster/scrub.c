@@ -87,8 +87,8 @@ static enum tr_exit scrub_await(const struct tr_options *options, struct scrubbe
 		failures = status == NULL ? failures + 1 : 0;
 		json_decref(status);
 		if (is_idle) {
-			/* Idle without a new pass: the node was killed before it had stored the
-			 * request. */
+			/* The node is idle but has finished no new pass, so it was killed before it
+			 * had stored the scrub request. Send the request again. */
 			scrub_begin(options, node);
 		}
 		uv_sleep(failures > 0 ? POLL_MAX_MS : ms);

@@ -142,9 +142,9 @@ static void completion_offer_commands(struct completion *c, const char *noun, bo
 	}
 }
 
-/* Runs the row's command, such as `types`, against the node that the typed options select, and
- * offers the names that it prints. Offers nothing if there are NAMES_MAX or more, because the shell
- * would insert the common prefix of an incomplete list. */
+/* Runs the listing command of the placeholder `row`, such as `troupe types`, against the node that
+ * the typed options select, and offers the printed names as completions. Offers nothing if there
+ * are NAMES_MAX or more, because the shell would insert the common prefix of an incomplete list. */
 static void completion_offer_listed(
 	struct completion *c, const struct placeholder *row, const char *type)
 {

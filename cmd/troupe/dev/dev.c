@@ -324,8 +324,8 @@ static enum tr_exit dev_loop(struct dev *dev)
 						   : "a file has changed; restarting the worker");
 		was_killed = dev_stop_worker(dev) || was_killed;
 		if (was_killed && !starts_over) {
-			/* The killed worker would keep its leases for the whole turn timeout, which
-			 * is an hour here. */
+			/* The node is restarted, since it would keep the killed worker's leases for
+			 * the whole turn timeout, which is an hour in `troupe dev`. */
 			printf("troupe dev: the last worker did not stop by itself, so the node "
 			       "starts over empty\n");
 		}

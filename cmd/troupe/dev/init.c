@@ -53,8 +53,8 @@ static void init_complete(json_t *object, const char *section, json_t *members)
 	json_decref(members);
 }
 
-/* Adds the tools and scripts to the package.json that `npm install` has made, or to the user's own.
- * It never adds a dependency on troupe, which npm would look for in its registry. */
+/* Adds devDependencies and scripts to package.json, whether `npm install` or the user created it.
+ * Never adds a dependency on troupe, because npm would try to fetch that from its registry. */
 static enum tr_exit init_package(json_t *package)
 {
 	if (json_object_size(package) == (json_object_get(package, "dependencies") != NULL)) {

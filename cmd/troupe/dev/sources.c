@@ -1,4 +1,5 @@
-/* sources.c - walks the project's directory and hashes the status of its source files. */
+/* sources.c - walks the project's directory and hashes the path, size and modification time of its
+ * source files. */
 #include "cmd/troupe/dev/sources.h"
 
 #include <fts.h>

@@ -29,8 +29,9 @@ struct tr_module {
 	json_t *names; /* the identifiers that tr_module_name has given out, by key */
 };
 
-/* Reduces the declaration to what a client needs, spells out the JSON mapping of protobuf, and
- * fills in `sent`, `received` and `names`. Members that are empty, false or 0 are removed. */
+/* Begins generating code for a type. Reduces the type's declaration to what a client needs,
+ * describes protobuf fields as they appear in JSON, and fills in `sent`, `received` and `names`.
+ * The declaration's JSON members that are empty, false or 0 are removed. */
 void tr_module_begin(struct tr_module *module, json_t *type);
 void tr_module_end(struct tr_module *module);
 

@@ -1,4 +1,5 @@
-/* deleted.c - fetches all pages of the query "Deleted" from each shard. */
+/* deleted.c - asks each shard for the deleted entities whose ids are free again, by reading all
+ * pages of the query "Deleted". */
 #include "cmd/troupe/import/deleted.h"
 
 #include <stdio.h>

@@ -108,7 +108,8 @@ double tr_lines_share(const struct tr_lines *lines)
 bool tr_lines_may_grow(const struct tr_lines *lines)
 {
 	struct stat status;
-	signal(SIGIO, SIG_IGN); /* SIGIO is sent if a writer opens the file during the lease. */
+	/* The kernel sends SIGIO if a writer opens the file while the read lease below is held. */
+	signal(SIGIO, SIG_IGN);
 	const int refusal = fcntl(lines->descriptor, F_SETLEASE, F_RDLCK) == 0 ? 0 : errno;
 	(void)fcntl(lines->descriptor, F_SETLEASE, F_UNLCK);
 	if (fstat(lines->descriptor, &status) != 0 || !S_ISREG(status.st_mode)) {

@@ -17,21 +17,24 @@
 /* A read of stored events is batched if the input's events to compare them with fit this size. */
 #define BATCHED_READ_BYTES (16u * 1024u)
 
-/* A piece: consecutive events of one entity that fit into one call. Pieces are sent in concurrent
- * rounds, with at most one piece of an entity in each. Otherwise the second piece's expected
- * sequence number could match stored events that differ from the first piece. */
+/* A piece: consecutive events of one entity that fit into one call. Pieces are sent in rounds of
+ * concurrent calls, and a round has at most one piece of each entity. Otherwise, if the cluster
+ * already has different events in place of the first piece, the second piece could still pass its
+ * check of the expected sequence number. */
 struct transfer_piece {
 	char type[PR_TYPE_MAX + 1], id[PR_ID_MAX + 1];
 	struct rt_bytes rest; /* the events that are not handled yet, as an EventPage */
 	uint32_t count;       /* the number of events in `rest` */
 	uint64_t next_seq;    /* the sequence number of the first event in `rest` */
-	uint64_t stored_seq;  /* the entity has at least this many events */
+	uint64_t stored_seq;  /* the cluster has stored at least this many events of the entity */
 	bool ends_deleted;
 	/* True if the history may start at next_seq: the source has removed the earlier events, and
 	 * the cluster has none of the entity's events. */
 	bool skips;
 	bool refused; /* the entity's further events are refused too */
-	bool is_new;  /* in a dry run: the cluster has none of the entity's further events */
+	/* In a dry run: the cluster lacks this piece's events, so the entity's later events count
+	 * as new too. */
+	bool is_new;
 };
 
 struct tr_transfer {
@@ -42,7 +45,8 @@ struct tr_transfer {
 	struct tr_transfer_counts *counts;
 	struct transfer_piece pieces[ROUND_PIECES];
 	uint32_t piece_count;
-	struct transfer_piece last; /* the last piece of the previous round */
+	/* a copy of the last item of `pieces` in the previous round of calls */
+	struct transfer_piece last;
 	size_t size;
 	uint8_t bytes[ROUND_BYTES];
 
@@ -73,7 +77,8 @@ void tr_transfer_free(struct tr_transfer *transfer)
 
 /* ---- pieces ---- */
 
-/* Returns the piece's event with this sequence number, or else its first unhandled event. */
+/* Returns the event with this sequence number from the piece (one call's worth of an entity's
+ * events). If the piece lacks it, returns the piece's first unhandled event. */
 static struct pr_event transfer_event_at(const struct transfer_piece *piece, uint64_t seq)
 {
 	struct rt_bytes rest = piece->rest;
@@ -173,7 +178,8 @@ static void transfer_take_conflict(
 	}
 }
 
-/* Handles an entity that is deleted in the cluster, whose events cannot be read or compared. */
+/* Handles input events of an entity that is deleted in the cluster. Its stored events cannot be
+ * read, so they cannot be compared with the input. */
 static void transfer_take_deleted(struct tr_transfer *transfer, struct transfer_piece *piece,
 	const struct troupe_answer *answer)
 {
@@ -186,7 +192,8 @@ static void transfer_take_deleted(struct tr_transfer *transfer, struct transfer_
 	}
 }
 
-/* Applies a response to its piece. Returns false if the call failed and the piece is unchanged. */
+/* Updates a piece (one call's worth of an entity's events) from the response to its call. Returns
+ * false if the call failed and the piece is unchanged. */
 static bool transfer_take(struct tr_transfer *transfer, struct transfer_piece *piece,
 	const struct troupe_answer *answer)
 {

@@ -94,8 +94,8 @@ static enum tr_exit cli_rebuild_ended(
 	return TR_FAIL(TR_DONE, "%s: generation %" PRIu64 " is live", name, model->generation);
 }
 
-/* Returns true if the subscription is at or beyond waiting->reached in every shard, or if that
- * position is unknown. */
+/* Returns true if the rebuilt subscription is back at, or beyond, its earlier position
+ * (waiting->reached) in every shard. Also returns true if that earlier position is unknown. */
 static bool cli_rebuild_is_back(const struct waiting *waiting, const struct tr_model_status *model)
 {
 	const uint32_t count = (uint32_t)model->shard_count;
@@ -142,7 +142,7 @@ static enum tr_exit cli_rebuild_see(struct waiting *waiting, const struct tr_mod
 		waiting->looks++;
 		return TR_DONE;
 	}
-	/* The new generation becomes live a moment after the builder has ended. */
+	/* Keep polling briefly: the new generation becomes live a moment after its build ends. */
 	if (!rebuild->failed && !cli_rebuild_is_live(waiting, model) &&
 		++waiting->ended_looks < SETTLE) {
 		return TR_DONE;
@@ -194,7 +194,8 @@ static enum tr_exit rebuild_and_wait(struct waiting *waiting)
 		const struct tr_model_status *model = &models.items[0];
 		waiting->before = model->generation;
 		if (strcmp(model->database, "subscription") == 0) {
-			/* A position in another history may lie beyond the end of the logs. */
+			/* Do not wait for a position from another history: it may lie beyond the
+			 * end of the logs. */
 			const bool is_foreign = strcmp(model->state, "another history") == 0;
 			waiting->reached = RT_MUST(strdup(is_foreign ? "" : model->position));
 		}

@@ -8,7 +8,8 @@
 #include "proto/status_fields.h"
 #include "runtime/base/assert.h"
 
-/* A rebuild keeps the state "ended" until the projection has cleaned it up. */
+/* Parses the status of a rebuild. A finished rebuild is still reported, with the state "ended",
+ * until the projection has cleaned it up. */
 static struct tr_rebuild read_rebuild(const json_t *json)
 {
 	const char *last = json_string_value(json);

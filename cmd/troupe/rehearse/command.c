@@ -1,5 +1,5 @@
-/* command.c - troupe rehearse: checks the options, starts the programs, and replays each type
- * (rehearsal.h). */
+/* command.c - troupe rehearse: checks the options, starts the worker programs under rehearsal, and
+ * replays the stored events of each aggregate type through them (rehearsal.h). */
 #include <unistd.h>
 
 #include "cmd/suggest.h"
@@ -206,9 +206,9 @@ static uint64_t rehearse_count(struct tr_rehearsal *rehearsal, const char *type,
 	return count;
 }
 
-/* Returns true if the old program serves the type, or if the type was declared in a source file of
- * this program that no longer defines it. Otherwise the type probably belongs to another
- * program. */
+/* Returns true if the new program has lost a type that it does not serve: the old program serves
+ * the type, or the type was declared in a source file that the new program still has but that does
+ * not define it. Otherwise the type probably belongs to another program. */
 static bool rehearse_has_lost(const struct tr_rehearsal *rehearsal, const char *type)
 {
 	const Troupe__Work__Hello *hello = rehearsal->programs[TR_NEW].hello;
@@ -292,8 +292,8 @@ static bool rehearse_plan(
 	}
 	rehearse_choose_reference(rehearsal, plan);
 	const struct ac_type *old = plan->types[TR_OLD];
-	/* A type that the cluster does not list as JSON is a C module's, and has protobuf
-	 * events. */
+	/* A type that the cluster does not list as using JSON belongs to a C module, and stores its
+	 * events as protobuf. */
 	const bool stored_json = stored != NULL && stored->json;
 	if (stored_json == protobuf ||
 		(old != NULL && ac_type_declaration(old)->protobuf != protobuf)) {

@@ -148,7 +148,8 @@ static struct tr_state_field *walk_find_field(struct walk *walk, const struct st
 	return field;
 }
 
-/* Records which releases have the field. Returns true if only one is known to have it. */
+/* Records whether the old and the new release have this field of the state. Returns true if so far
+ * the field has been seen in only one of the two releases. */
 static bool walk_note_field(struct walk *walk, const struct step *step, bool in_old, bool in_new)
 {
 	struct tr_state_field *field = walk_find_field(walk, step);

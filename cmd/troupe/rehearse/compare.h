@@ -38,8 +38,9 @@ struct tr_difference {
 struct tr_state_field {
 	char pattern[TR_PATH_BYTES]; /* such as "lines[].note" or "byDay.*.total" */
 	bool seen[TR_SIDES];
-	uint64_t lone;       /* number of entities in which only one release had the field */
-	uint64_t last_round; /* the last comparison counted in `lone`, so that each counts once */
+	uint64_t lone; /* number of entities in which only one release had the field */
+	/* tr_comparer.round when `lone` was last raised, so that each comparison counts once */
+	uint64_t last_round;
 	char example[PR_ID_MAX + 1]; /* the id of one of those entities */
 };
 
@@ -62,8 +63,9 @@ enum tr_verdict {
 void tr_comparer_init(struct tr_comparer *comparer, const Troupe__Work__Type *declaration,
 	const struct tr_texts *ignored);
 void tr_comparer_done(struct tr_comparer *comparer);
-/* Compares an entity's two states, and stores a difference in *out. Pass NULL for `id` when
- * comparing past states, which must not change the table of fields. */
+/* Compares the states that the two releases computed for an entity, and stores a difference in
+ * *out. Pass NULL for `id` when comparing past states, so that comparer->fields, the table of the
+ * fields seen in each release, stays unchanged. */
 enum tr_verdict tr_comparer_compare(struct tr_comparer *comparer, const char *id,
 	const struct rt_bytes states[TR_SIDES], struct tr_difference *out);
 

@@ -251,7 +251,9 @@ static struct pr_answer program_greet(
 	return (struct pr_answer){.call_id = call->call_id, .payload = tr_buffer_bytes(payload)};
 }
 
-/* Handles a "work" or "bye" call. Returns false for a long poll, which gets its response later. */
+/* Handles a call from the worker under rehearsal: "work", which returns results and polls for
+ * turns, or "bye", which ends the session. Returns false for a long poll, which gets its response
+ * later. */
 static bool program_take_work(struct tr_program *program, struct tr_peer *peer, uint32_t request,
 	const struct pr_call *call, struct pr_answer *out)
 {

@@ -45,7 +45,7 @@ STAILQ_HEAD(tr_turn_list, tr_turn);
 
 struct tr_program {
 	/* The owner sets these three fields before tr_program_start. */
-	const char *name;    /* for messages, such as "the program" */
+	const char *name;    /* what messages call the program, such as "the program" */
 	uint64_t timeout_ms; /* time limit for the program's hello, and for each batch */
 	struct tr_subprocess process;
 

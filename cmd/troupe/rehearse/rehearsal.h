@@ -28,8 +28,9 @@ struct tr_rehearsal {
 	char sockets[TR_SOCKET_PATH - 16];
 	/* A private directory for the restored backup; empty if there is none. */
 	char data[PATH_MAX];
-	struct tr_subprocess node;     /* the node that serves the restored backup */
-	struct tr_request declaration; /* the call that declares a type to that node */
+	struct tr_subprocess node; /* the node that serves the restored backup */
+	/* the call that declares an aggregate type to the restored backup's node */
+	struct tr_request declaration;
 	struct tr_source source;
 	struct tr_listing listing;
 	struct tr_program programs[TR_SIDES]; /* programs[TR_OLD] runs only with --against */

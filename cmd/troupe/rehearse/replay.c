@@ -1,12 +1,12 @@
-/* replay.c - replays one entity through the programs, and searches for the event at which it fails
- * or differs (replay_core.h). */
+/* replay.c - replays one entity through the worker programs under rehearsal, and searches for the
+ * event at which the replay fails or the old and new states first differ (replay_core.h). */
 
 #include "actors/catalog/schema.h"
 #include "cmd/troupe/rehearse/replay_core.h"
 #include "cmd/troupe/work/fields.h"
 
-/* The rehearsal stops after this many entities have crashed or hung a program. Each such entity
- * costs two restarts of the program. */
+/* The rehearsal stops after this many entities have crashed or hung the worker program that replays
+ * them. Each such entity costs two restarts of that program. */
 #define CRASHES_MAX   3u
 #define EVICTIONS_MAX 8u
 
@@ -176,7 +176,8 @@ static uint64_t replay_turn_end(const struct tr_replay *replay)
 	return end < stop ? end : stop;
 }
 
-/* Adds the next events to the turn. Returns false if an unreadable event finished the entity. */
+/* Adds the next events to the turn. Returns false if an event is unreadable, which ends the replay
+ * of this entity. */
 static bool replay_add_events(struct tr_replay *replay)
 {
 	struct tr_buffer *turn = &replay->turn;
@@ -278,7 +279,8 @@ void tr_replay_take_page(struct tr_replay *replay)
 	}
 }
 
-/* Takes the entity's next step, after the programs have applied its latest turn. */
+/* Takes the entity's next step, after the worker programs under rehearsal have applied the entity's
+ * latest turn. */
 static void replay_go_on(struct tr_replay *replay)
 {
 	struct tr_replayer *replayer = replay->replayer;
@@ -348,7 +350,8 @@ static void replay_compare(struct tr_replay *replay, struct rt_bytes old)
 
 void tr_replay_take_state(struct tr_replay *replay)
 {
-	/* The state is the last field. An id cannot match the key: its quotes are escaped. */
+	/* The state is the last field of the JSON response. This key cannot occur inside the
+	 * entity's id, because quotes are escaped there. */
 	static const char key[] = ",\"state\":";
 	struct tr_replayer *replayer = replay->replayer;
 	const struct rt_bytes answer = tr_buffer_bytes(&replay->state.answer);
@@ -362,8 +365,8 @@ void tr_replay_take_state(struct tr_replay *replay)
 			rt_bytes_of(state, (size_t)(answer.data + answer.size - 1 - state)));
 		return;
 	}
-	/* Unless the error concerns only this entity, every further request for a state would wait
-	 * as long and fail too. So the type's remaining entities are read but not compared. */
+	/* Unless the error concerns only this entity, every further request for a state would fail
+	 * too, after the same delay. So the type's remaining entities are read but not compared. */
 	if (code != TROUPE_QUARANTINED && code != TROUPE_INTERNAL && code != TROUPE_BAD_REQUEST &&
 		code != TROUPE_TOO_LARGE && replayer->plan.reference == TR_REFERENCE_CLUSTER) {
 		replayer->plan.reference = TR_REFERENCE_NONE;
@@ -405,8 +408,8 @@ static void replay_count_crash(struct tr_replayer *replayer)
 	}
 }
 
-/* Replays an entity again after a program has lost its state, because the program restarted or has
- * too little memory. */
+/* Replays an entity again after a worker under rehearsal has lost the entity's state, because that
+ * worker restarted or has too little memory. */
 static void replay_is_missing(struct tr_replay *replay)
 {
 	if (replay->sessions == replay_sessions(replay) && ++replay->evictions == EVICTIONS_MAX) {
@@ -418,7 +421,8 @@ static void replay_is_missing(struct tr_replay *replay)
 	replay_rewind(replay);
 }
 
-/* Handles failed turns. Returns false if the entity is finished or is replayed from the start. */
+/* Handles failures in the turns that the old and the new worker program have just run. Returns
+ * false if the entity's replay has thereby ended, or begins again from its first event. */
 static bool replay_check_results(struct tr_replay *replay)
 {
 	struct tr_replayer *replayer = replay->replayer;

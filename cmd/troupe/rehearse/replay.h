@@ -1,9 +1,10 @@
 /*
- * replay.h - replays the entities of one type through the programs, many at a time.
+ * replay.h - replays the entities of one type, many at a time, through the worker programs of a
+ * rehearsal: the new code and, optionally, the old code.
  *
  * An entity's history is sent page by page to the new program, and to the old program if there is
- * one. Then the two states are compared. If an entity has a finding that will be printed, its
- * history is replayed again in smaller steps to find the event that causes it.
+ * one. Then the two states are compared. If a failure or a difference will be reported for an
+ * entity, its history is replayed again in smaller steps to find the event that causes it.
  *
  * Threads: the main thread.
  * Memory:  at most TR_REPLAYS entities, each with one page of events, and about 8 MiB of pages in

@@ -17,8 +17,9 @@ struct tr_replay {
 	struct tr_replayer *replayer;
 	struct tr_request read, state;
 	struct tr_turn turns[TR_SIDES];
-	struct tr_buffer turn; /* the packed body that both `turns` point to */
-	/* size of the entity's page of events, counted in the replayer's `buffered` */
+	/* the packed body that the turns for the old and the new program (`turns`) share */
+	struct tr_buffer turn;
+	/* Size of the entity's current page of events; included in replayer->buffered. */
 	size_t page_bytes;
 
 	/* The remaining fields are zeroed when the replay of an entity starts. */
@@ -29,12 +30,14 @@ struct tr_replay {
 	bool listed;            /* true if the entity's finding is printed, not only counted */
 	bool compares;          /* true while an old state is available to compare with */
 	uint32_t turns_pending;
-	/* Whether the last turn asked the programs for the entity's state, and whether it was sent
-	 * while no other turn was in flight. */
+	/* `asked`: the last turn asked the workers under rehearsal to return the entity's state.
+	 * `alone`: that turn was sent while no other turn was in flight. */
 	bool asked, alone;
-	uint64_t key; /* identifies the entity's state in the programs; 0 if they have none */
-	/* The sum of the programs' session numbers when `key` was assigned; a change means a
-	 * restart. */
+	/* The id by which the rehearsed worker programs know the entity's state; 0 if they hold no
+	 * state for it. */
+	uint64_t key;
+	/* The sum of the session numbers of the rehearsed worker programs when `key` was assigned.
+	 * If the sum has changed, a program has restarted. */
 	uint64_t sessions;
 	uint32_t evictions;
 	uint64_t seq_before;       /* the sequence number before the last turn */

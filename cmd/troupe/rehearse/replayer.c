@@ -39,7 +39,8 @@ static bool replayer_holds_back(const struct tr_replayer *replayer)
 static void replayer_call(
 	struct tr_replay *replay, struct tr_request *request, enum troupe_kind kind, uint64_t seq)
 {
-	uint8_t payload[TR_FIELD_HEAD]; /* from_seq of ReadEvents, or at_seq of ReadState */
+	/* holds `seq` as protobuf field 1: ReadEvents.from_seq or ReadState.at_seq */
+	uint8_t payload[TR_FIELD_HEAD];
 	const struct pr_call call = {.kind = kind,
 		.type = rt_bytes_str(replay->replayer->plan.name),
 		.id = rt_bytes_str(replay->id),
@@ -144,7 +145,9 @@ static uint32_t replayer_ask(struct tr_replayer *replayer)
 		if (replayer->plan.reference == TR_REFERENCE_CLUSTER) {
 			replayer->asks++;
 			replayer_call(replay, &replay->state, TROUPE_STATE, replay->event.seq);
-		} else { /* Do not ask: the cluster has failed to return another entity's state. */
+			/* Do not ask for this state: the cluster has already failed to return another
+		 * entity's. */
+		} else {
 			replay->state.code = TROUPE_UNAVAILABLE;
 			tr_replay_take_state(replay);
 		}

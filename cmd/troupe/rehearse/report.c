@@ -182,8 +182,8 @@ void tr_report_different(struct tr_report *report, const char *type, const char 
 	report_print(report);
 }
 
-/* Returns true if the text has not been printed for this type yet, and remembers it. When the table
- * is full, the text replaces the first entry. */
+/* Returns true if the text has not been printed for this type yet, and remembers its hash in
+ * report->notes. If that array is full, its first entry is overwritten. */
 static bool report_is_news(struct tr_report *report, const char *type, const char *text)
 {
 	const uint64_t hash =

@@ -36,7 +36,7 @@ struct tr_report {
 };
 
 void tr_report_init(struct tr_report *report, bool json);
-/* Starts measuring times and rates. Call it when the programs have connected. */
+/* Starts measuring times and rates. Call it when the workers under rehearsal have connected. */
 void tr_report_start_clock(struct tr_report *report);
 void tr_report_done(struct tr_report *report);
 

@@ -109,7 +109,8 @@ void tr_projections_name_unforgetting(const struct tr_options *options, const ch
 
 struct projections_check {
 	const Troupe__Sweeps__Removals *removals;
-	/* Limits the check to erased values; NULL to check deleted and expired data too. */
+	/* If set, the check looks only for erased values. If NULL, it also looks for deleted and
+	 * expired data. */
 	const struct tr_patched *patched;
 	bool is_behind; /* a running projection is behind the erasure */
 };

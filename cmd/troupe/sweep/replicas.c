@@ -14,7 +14,8 @@
 struct replicas {
 	const struct tr_options *options;
 	struct tr_topology topology;
-	uint64_t own;                   /* the result of tr_cluster_own_node */
+	/* the node whose local socket is called; 0 if the URL is no local socket */
+	uint64_t own;
 	uint64_t newest[TR_SHARDS_MAX]; /* each shard's newest sweep on any node */
 	struct node_sweeps {
 		json_t *seen; /* the last response; NULL before the first */

@@ -376,9 +376,9 @@ static void sweeping_free(struct sweeping *sweeping)
 	free(sweeping);
 }
 
-/* Reports the copies of the subjects' entities, because other entities may refer to a person by a
- * copy's id. Copies are not erased automatically: by now, or in this cluster, the original's id may
- * belong to somebody else. */
+/* Reports the entities that are copies of an erased person's (subject's) entity, because other
+ * entities may refer to that person by a copy's id. Copies are not erased automatically: by now, or
+ * in this cluster, the original's id may belong to somebody else. */
 static enum tr_exit sweeping_check_copies(
 	struct sweeping *sweeping, const Troupe__Sweeps__Start *first)
 {

@@ -29,8 +29,9 @@ struct sweeping {
 	uint64_t sweeps[TR_SHARDS_MAX]; /* the number of each shard's sweep */
 	bool open[TR_SHARDS_MAX];       /* true until the shard's result has arrived */
 	uint32_t shard_count, open_count;
-	uint32_t again[TR_SHARDS_MAX], again_count; /* shards that need another Start */
-	uint64_t heard_ms;                          /* when all leaders last responded */
+	/* shards to which the sweep's Start command must be sent again */
+	uint32_t again[TR_SHARDS_MAX], again_count;
+	uint64_t heard_ms; /* when all leaders last responded */
 	bool partial;
 	struct tr_patched patched;
 	uint8_t named[AC_SUBJECTS_MAX / 8];

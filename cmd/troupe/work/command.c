@@ -249,7 +249,8 @@ static void work_stop_child(struct work_child *child)
 	}
 }
 
-/* Starts the child if it is needed and not running. Returns TR_DONE unless the worker must exit. */
+/* Starts or restarts the child process, if it has work to do and is not running. Returns TR_DONE
+ * unless `troupe work` must exit. */
 static enum tr_exit work_keep_child(struct tr_work *work, struct work_child *child)
 {
 	int status = 0;
@@ -293,7 +294,8 @@ static enum tr_exit work_supervise(struct tr_work *work)
 	for (int number = 0; number != SIGTERM && number != SIGINT;
 		number = sigwaitinfo(&awaited, NULL)) {
 		if (number == SIGUSR1) {
-			/* Restart this child, so that its clients get the new addresses. */
+			/* Restart the child `reactions`, so that its clients get the nodes' new
+			 * addresses. */
 			work_stop_child(&reactions);
 		}
 		code = work_keep_child(work, &sessions);

@@ -164,8 +164,9 @@ static void delivery_report(struct request *request)
 		delivery_trim_error(delivery->why.text), request);
 }
 
-/* Returns true the first time that it is called for an event. The table is small, so an event may
- * be logged again when many others fail too. */
+/* Returns true the first time that it is called for an event and value of `failed`, so that the
+ * caller logs it once. The table of logged events is small, so an event may be logged again when
+ * many others fail too. */
 static bool delivery_is_news(const struct delivery *delivery, bool failed)
 {
 	uint64_t hash = rt_hash_mix(delivery->offset << 17 | delivery->shard << 1 | failed);
@@ -190,8 +191,8 @@ static void delivery_fail(struct delivery *delivery)
 }
 
 /* ---- commands ---- */
-/* Sends the commands that the `react` or `outcome` callback has queued. Reports the delivery once
- * no command is in flight. */
+/* Sends the commands that the process manager's `react` or `outcome` callback has queued. Once no
+ * command is in flight, reports the delivery's result to the node. */
 static void delivery_advance(struct delivery *delivery)
 {
 	struct ac_call *call;

@@ -14,7 +14,9 @@
 
 /* Hangs are measured in timer ticks, not elapsed time. A process that was suspended gets only one
  * tick for the whole pause, and so does not appear to hang. */
-#define TICKS        8 /* ticks per turn timeout; the last is left for sending the response */
+/* Timer ticks per turn timeout. A hang is declared one tick early, to leave time for sending the
+ * response. */
+#define TICKS        8
 #define REPEAT_MS    60000u
 #define PROBES       8u
 #define KEY_FRAMES   8

@@ -44,8 +44,8 @@ void tr_fault_reset_timer(void);
 /* Describes the fault, such as "ended by signal 11 in decide of order/7, Place". Returns NULL if
  * there has been no fault. */
 const char *tr_fault_text(void);
-/* Logs the stack trace and then the fault's description, both subject to the suppression of
- * repeats, and exits with TR_EXIT_RESTART. */
+/* Logs the stack trace and then the fault's description, and exits with TR_EXIT_RESTART. If the
+ * same fault keeps recurring, most repeats are not logged. */
 RT_NORETURN void tr_fault_end(void);
 
 #endif

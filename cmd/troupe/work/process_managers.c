@@ -36,7 +36,8 @@ struct consumer {
 /* Global, because signal handlers take no context argument. */
 static struct {
 	const struct tr_work *work;
-	struct ac_process_step step; /* the step that was started last */
+	/* the call of a react or outcome function that began last; blamed for a crash */
+	struct ac_process_step step;
 	_Atomic bool draining;
 } managers;
 

@@ -172,7 +172,7 @@ static void session_say_bye(struct session *session, const struct session_poll *
 }
 
 /* Sends the polls that are due. Returns true if some results are still unsent, or were sent with
- * the bye. */
+ * "bye", the call that ends the session. */
 static bool session_send_polls(struct session *session)
 {
 	bool owes = false;
@@ -312,7 +312,8 @@ static void session_listen(struct session *session, short allowed)
 		} else if (session->stage == WORKING) {
 			session_polled(session, request, &answer);
 		} else if (request != session->request) {
-			/* Ignore the response to a poll from before the session's closing call. */
+			/* Ignore a late response to a poll that was sent before the current
+			 * request. */
 			continue;
 		} else if (session->stage == BYE) {
 			session_close(session, NULL);

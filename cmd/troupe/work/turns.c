@@ -42,7 +42,7 @@ struct turn {
 	const struct troupe_aggregate *aggregate;
 	enum turn_stage stage;
 	size_t outcome;             /* offset of the current outcome in the results */
-	struct rt_bytes command_id; /* the command id of the current ask */
+	struct rt_bytes command_id; /* the id of the command that is being handled */
 	bool malformed;
 	sigjmp_buf *way_out;
 };
@@ -121,8 +121,8 @@ static bool turn_restore(struct turn *turn)
 	return good;
 }
 
-/* Finds or creates the state. Returns false if the state is missing or at another sequence
- * number. */
+/* Finds the entity's cached state, or creates it in the entity's first turn. Returns false if the
+ * state is missing, or is not at the sequence number that the turn expects. */
 static bool turn_open(struct turn *turn)
 {
 	struct tr_states *states = &turn->turns->states;
@@ -213,7 +213,8 @@ static void turn_put_defect(struct turn *turn, const char *what)
 	turn_fail(turn, TROUPE_INTERNAL, text);
 }
 
-/* Unpacks the payload of an ask. Returns NULL, with the error in the outcome, if it is invalid. */
+/* Unpacks the payload of an ask, which is one command or query of the turn. If the payload is
+ * invalid, writes BAD_REQUEST as the ask's outcome and returns NULL. */
 static ProtobufCMessage *turn_payload(
 	struct turn *turn, const struct turn_ask *ask, const ProtobufCMessageDescriptor *descriptor)
 {

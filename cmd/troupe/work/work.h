@@ -24,15 +24,19 @@
 /* The state that outlives a child. It is in memory shared between the parent and its children. */
 struct tr_shared {
 	struct tr_fault_counts faults;
-	/* A child that changes these addresses must then send SIGUSR1 to the parent. */
+	/* The nodes' addresses. A child that changes them must then send SIGUSR1 to the parent,
+	 * which restarts the child that runs the process managers, so that its clients get the new
+	 * addresses. */
 	struct tr_addresses addresses;
 	_Atomic bool welcomed;               /* true once a node has accepted the aggregates */
 	uint64_t sessions[TR_PROCESSES_MAX]; /* the last session of each process manager */
-	/* How often a process manager has crashed a child while handling an event. `blames` keeps
-	 * the newest TR_BLAMES_MAX of those events. */
+	/* How often a child process has crashed while a process manager was handling an event.
+	 * `blames` holds the events of the newest TR_BLAMES_MAX such crashes. */
 	_Atomic uint64_t blame_count;
 	struct tr_blame {
-		struct ac_process_step step; /* a step that crashed a child, and is not run again */
+		/* the process manager and event whose handling crashed a child process; it is not
+		 * run again */
+		struct ac_process_step step;
 		char text[RT_CRASH_TEXT];
 	} blames[TR_BLAMES_MAX];
 };
@@ -58,7 +62,7 @@ struct tr_work {
 	struct tr_shared *shared;
 	pid_t parent;
 	sigset_t stops; /* SIGTERM and SIGINT */
-	bool restarted; /* true if a child has ended before */
+	bool restarted; /* true if a child process has exited before, so this start is a restart */
 };
 
 /* The main functions of the two children. Each starts with the signals in `stops` blocked, runs

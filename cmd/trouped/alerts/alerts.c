@@ -246,8 +246,8 @@ static void alerts_publish(
 	uv_mutex_unlock(&alerts->thread.lock);
 }
 
-/* Every node evaluates consumers from the same list when its status is requested, so their alerts
- * are only logged here, and are not gossiped. */
+/* Logs the `lasting` alerts and the alerts about consumers. The latter are not gossiped, because
+ * every node derives them itself, from the same list of consumers, when its status is requested. */
 static void alerts_log_all(struct td_alerts *alerts, const struct td_alert_list *lasting)
 {
 	struct td_alert_list all = {0};
@@ -333,7 +333,8 @@ rt_err td_alerts_start(struct td_alerts *alerts, const char *url, struct rt_erri
 {
 	struct td_alert_subject *subject = &alerts->subject;
 	struct td_shell_word word;
-	/* Operators run the commands from another directory. */
+	/* Make the path absolute: alerts suggest commands, which operators run from another
+	 * directory. */
 	char *data = realpath(alerts->options.data, NULL);
 	td_shell_quote(url, &word);
 	uv_mutex_lock(&alerts->thread.lock);

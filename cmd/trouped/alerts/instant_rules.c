@@ -56,7 +56,8 @@ static void instant_damage(const char *damage, const char *stall,
 			"the "
 			"cause on that machine: journalctl -e -k",
 			subject->on, damage);
-	} else if (subject->nodes != 1) { /* `nodes` is 0 before the first check */
+		/* The cluster has several nodes, or its size is not known yet (0). */
+	} else if (subject->nodes != 1) {
 		td_alert_list_add(out, TD_DATA_DAMAGED,
 			"%sStored data is damaged (%s), and the repair is stalled: %s. Keep this "
 			"directory, and start or upgrade the other nodes. If none can read the "
@@ -337,7 +338,8 @@ static void instant_versions(const json_t *others, struct td_alert_list *out)
 	}
 }
 
-/* Every node has the same catalog, so the sentence names no node. */
+/* Adds an alert if the catalog is nearly full. Every node has the same catalog, so the alert's text
+ * names no node. */
 static void instant_catalog(const json_t *catalog, struct td_alert_list *out)
 {
 	enum {

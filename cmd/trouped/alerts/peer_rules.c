@@ -13,8 +13,8 @@
 #include "proto/status_fields.h"
 
 #define DOWN_CHECKS     5u
-/* Replaces DOWN_CHECKS and STALE_CHECKS for a node that was stopped on purpose, or may still be
- * starting. */
+/* How many checks, one a second, a node may be unreachable or silent before an alert, if it was
+ * stopped on purpose or may still be starting. Other nodes get DOWN_CHECKS and STALE_CHECKS. */
 #define EXPECTED_CHECKS 60u
 #define RELAYED_CHECKS  2u
 #define STALE_CHECKS    10u

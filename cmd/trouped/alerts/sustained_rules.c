@@ -15,20 +15,25 @@
 #define LEADERLESS_CHECKS 7u
 #define STARTING_CHECKS   30u /* the nodes of a cluster do not start at the same moment */
 #define SLOW_CHECKS       4u
-#define SILENT_CHECKS     2u /* not 1: the whole process may just have been suspended */
+/* Two checks, not one: a shard thread also seems silent right after the whole process was
+ * suspended. */
+#define SILENT_CHECKS     2u
 #define BUSY_CHECKS       4u
 #define LARGE_CHECKS      5u
 #define STILL_CHECKS      6u
 #define CAPACITY_CHECKS   30u
 #define TIMER_CHECKS      6u
 #define BLIND_CHECKS      2u
-#define PLACED_CHECKS     120u /* the nodes of a new cluster join one by one */
+/* Checks, one a second, before an alert about too few replicas. There are many, because the nodes
+ * of a new cluster join one by one. */
+#define PLACED_CHECKS     120u
 #define PAUSED_CHECKS     600u
 /* Consecutive checks without the symptom before an alert ends. */
 #define IDLE_CHECKS       30u
 #define CALM_CHECKS       3u
 
-#define LOCKED_MS    5000u /* longer than an election takes */
+/* alert on a transaction's lock of this age, which is longer than an election takes */
+#define LOCKED_MS    5000u
 #define SLOW_SYNC_MS 500u
 #define SILENT_MS    4000u
 #define LATE_MS      60000u
@@ -113,8 +118,9 @@ static void sustained_old_backup(const json_t *threads, struct td_alert_list *ou
 
 /* ---- slow disk or thread ---- */
 
-/* Adds an alert if the journal's disk syncs stay slow. A check without any sync neither extends nor
- * ends the series of slow checks, until IDLE_CHECKS have passed. */
+/* Adds an alert if the journal's disk syncs are slow in SLOW_CHECKS consecutive checks. A check
+ * with no sync since the previous one neither extends nor ends that series, but IDLE_CHECKS such
+ * checks in a row end it. */
 static void sustained_syncs(struct td_sustained_rules *rules, const json_t *store,
 	const struct td_alert_subject *subject, struct td_alert_list *out)
 {

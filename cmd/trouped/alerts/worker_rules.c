@@ -271,8 +271,8 @@ static void worker_rules_say_stalled(
 	const struct excerpt why =
 		worker_rules_excerpt(one, PR_FIELD(error), "its function has not returned");
 	if (cmd_text_is(one, PR_FIELD(error), AC_GATE_WAITS)) {
-		/* A node that starts on an old store waits briefly until the feature for sagas'
-		 * runs is on, so alert only if the wait lasts. */
+		/* On a node that starts with an older version's store, process managers briefly
+		 * wait for the feature `runs` to be enabled. So alert only if the wait lasts. */
 		if (td_count_of(one, PR_FIELD(stateMs)) >= UNOWNED_MS) {
 			td_alert_list_add(out, w->kind, "%s " AC_GATE_WAITS, w->who);
 		}
@@ -321,8 +321,9 @@ static void worker_rules_say_needs_start(
 		w->who, original.text, w->name.text, w->name.text, original.text);
 }
 
-/* Returns true if other workers write the same database, in another generation or version. That
- * includes workers that report no database: they cannot reach it, and have their own alert. */
+/* Returns true if other workers write the same database as the projection entry `one`, in another
+ * generation or version. Workers that report no database count too: they cannot reach their
+ * database, and have their own alert. */
 static bool worker_rules_is_replaced(const json_t *list, const json_t *one)
 {
 	for (size_t i = 0; i < json_array_size(list); i++) {

@@ -1,10 +1,10 @@
 /*
- * worker_rules.h - alerts about workers, the users' programs: the aggregate types and the consumers
- * that they run.
+ * worker_rules.h - alerts about the aggregate types and the consumers that run in workers (the
+ * users' programs).
  *
  * These alerts name no node, because the fix is the same on every node.
  *
- * Threads:  one. Time is counted in checks, as in sustained_rules.h.
+ * Threads:  one. Durations are counted in checks, which run once a second (sustained_rules.h).
  */
 #ifndef CMD_TROUPED_ALERTS_WORKER_RULES_H
 #define CMD_TROUPED_ALERTS_WORKER_RULES_H

@@ -23,10 +23,13 @@
 /* A token may send one second's worth of calls in a burst, up to this many, or a tenth of its rate
  * if that is more. */
 #define BURST_CALLS          100u
-#define RETRY_MS             50u /* the shortest retry delay, so that callers retry in batches */
+/* the shortest retry delay given to a rate-limited caller, so that it retries several calls
+ * together */
+#define RETRY_MS             50u
 #define READER_RETRY_MS      500u
 #define OVER_RATE            "the token %s may make %u calls a second"
-/* The permission hash of callers without a token. It is even, and every token's hash is odd. */
+/* Stands in for the hash of a token's permissions (ac_sender_mark) if the caller has no token. It
+ * is even and every token's hash is odd, so the two never collide. */
 #define NO_TOKEN_PERMISSIONS 2u
 
 struct td_call_wrapper {
@@ -35,7 +38,7 @@ struct td_call_wrapper {
 	 * response. For a read that may wait, the auth module's lock guards this field. */
 	struct ac_call *outer;
 	struct td_caller caller;
-	struct td_auth *auth; /* set if the caller has no token */
+	struct td_auth *auth; /* set only to audit a removal by a caller without a token */
 	LIST_ENTRY(td_call_wrapper) place;
 	uint8_t bytes[]; /* for a read that may wait: a copy of all that call.in points to */
 };
@@ -190,7 +193,9 @@ static void wrapper_audited_done(struct ac_call *call)
 	call->done = wrapper_deliver;
 	if (call->out.code == TROUPE__CODE__CODE_OK && rt_bytes_is(call->in.type, AC_TOKENS_TYPE)) {
 		td_token_waiters_add(principal->auth, call,
-			0); /* so that a revocation applies here before it is confirmed */
+			/* Delay the response until this node's token cache has the change, such as
+			 * a revocation. */
+			0);
 	} else {
 		wrapper_deliver(call);
 	}
@@ -354,10 +359,11 @@ static void admit_name_session_owner(const struct td_principal *principal, struc
 	}
 }
 
-/* Records who sent a command, so that a retry can be told from another sender's use of the same id
- * (command_sender.h). All callers without a token count as one sender, which is recorded only if
- * the command could be mistaken for a schedule's. A process manager's commands get no sender: all
- * tokens that may run it share its command ids, which authorize.c has checked. */
+/* Records who sent a command, so that a retry can be distinguished from another sender's use of the
+ * same command id (command_sender.h). All callers without a token count as one sender. That sender
+ * is recorded only if the command could otherwise be mistaken for one that a schedule sent. No
+ * sender is recorded for a process manager's commands, because all tokens that may run the process
+ * manager share its command ids; authorize.c has checked that permission. */
 static void admit_mark_sender(const struct td_principal *principal, struct ac_call *call)
 {
 	struct pr_call *in = &call->in;
@@ -373,8 +379,9 @@ static void admit_mark_sender(const struct td_principal *principal, struct ac_ca
 	}
 }
 
-/* Checks a Send, in which a worker hands over the commands of sagas' runs. Returns a copy of the
- * call that lists the forbidden commands, or NULL if there are none. */
+/* Checks the caller's permissions for a Send, the call in which a worker submits the commands of
+ * sagas' runs. Returns a copy of the call that lists the forbidden commands, or NULL if there are
+ * none. */
 static struct ac_call *admit_deny_commands(const struct td_caller *caller, struct ac_call *call)
 {
 	struct pr_buffer denials = {0};

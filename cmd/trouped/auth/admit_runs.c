@@ -36,8 +36,8 @@ void td_runs_name_caller(const struct td_principal *principal, struct ac_call *c
 }
 
 /* Decodes a saga's command from one message of a worker's Send call; returns false if the message
- * is not a command. If a field repeats, the last one wins, as in actors/consumer/runs/, which also
- * rejects a malformed Send. */
+ * is not a command. If a protobuf field repeats, the last one wins, as in the engine's decoder
+ * (actors/consumer/runs/). Rejecting a malformed Send is left to the engine. */
 static bool runs_read_command(struct rt_bytes message, struct pr_call *out)
 {
 	struct rt_bytes *const views[] = {&out->type, &out->id, &out->name, &out->payload};

@@ -90,8 +90,9 @@ struct td_internal_call {
 struct td_token_waiter {
 	SLIST_ENTRY(td_token_waiter) next;
 	struct ac_call *call;
-	uint64_t read; /* the number of the token reload that must finish first */
-	/* The cache's version at the start; a change ends the wait before due_ms. */
+	uint64_t read; /* serial number of the token cache reload that must finish first */
+	/* The token cache's version when the wait began. A new version ends the wait before
+	 * due_ms. */
 	uint64_t version;
 	uint64_t due_ms;
 };
@@ -159,8 +160,8 @@ static inline bool td_principal_has(uint32_t verbs, enum ac_verb verb)
 void td_internal_call_load(struct td_internal_call *internal, const ProtobufCMessage *message);
 void td_internal_call_send(struct td_internal_call *internal, uint32_t kind, const char *type,
 	const char *id, const char *name);
-/* Handles a completed command, which is dropped or scheduled for a retry. Returns true if the
- * command should be sent now. */
+/* If the command has got its response, schedules a retry after a transient error, and otherwise
+ * drops the command. Returns true if a command is waiting and should be sent now. */
 bool td_internal_call_is_due(struct td_internal_call *internal, uint64_t now_ms);
 void td_internal_call_drop(struct td_internal_call *internal);
 
@@ -213,8 +214,9 @@ bool td_principal_covers(const struct td_principal *principal, enum ac_verb verb
 void td_readers_end(struct td_auth *auth);
 
 /* ---- admit_runs.c ---- */
-/* Puts the token's name and permissions into `by` and `position` of a call about sagas' runs, as
- * actors/consumer/runs/runs.h describes. `principal` may be NULL. */
+/* Prepares a call about sagas' runs: stores the token's name in the call's field `by`, and the
+ * token's permissions in its field `position`, in the format that actors/consumer/runs/runs.h
+ * describes. `principal` may be NULL. */
 void td_runs_name_caller(const struct td_principal *principal, struct ac_call *call);
 /* Checks the saga commands in a worker's Send call, and counts them against the token's rate limit.
  * Adds a line to `denials` for each command that the token may not send. */

@@ -17,7 +17,8 @@
 #define FIRST_MS     10u
 #define DOUBLINGS    8u
 #define LONGEST_MS   2000u
-#define FORGET_MS    10000u /* one guess is forgotten in each such interval */
+/* the count of wrong tokens (guesses) falls by one in each such interval */
+#define FORGET_MS    10000u
 #define UNSURE_MS    250u
 
 static const uint8_t mapped[12] = {[10] = 0xff, [11] = 0xff};
@@ -78,8 +79,9 @@ void td_caller_address(const struct td_caller *caller, char *out, size_t capacit
 
 /* ---- guesses ---- */
 
-/* Counts a guess, and returns its delay in milliseconds. IPv6 clients are counted by their /64
- * network, since one client usually has the whole network. */
+/* Counts a failed authentication as a guess at a token, and returns for how many milliseconds the
+ * caller is blocked. IPv6 clients are counted by their /64 network, since one client usually has
+ * the whole network. */
 static uint32_t authenticate_count_guess(
 	struct td_auth *auth, const struct td_caller *caller, uint64_t now_ms)
 {

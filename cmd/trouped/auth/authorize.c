@@ -135,8 +135,9 @@ static bool authorize_process(const struct check *check)
 	       authorize_permission(check, AC_MAY_PROCESS, &check->in->id, 1);
 }
 
-/* A search reads only its scopes, so it needs the permission `events` for each scope. A `*` in a
- * scope is covered only by a `*` in a permission. */
+/* A search reads only the entities that its scopes (TYPE/ID patterns) match, so it needs the
+ * permission `events` for each scope. A wildcard `*` in a scope is covered only by a `*` in a
+ * permission. */
 static bool authorize_search(const struct check *check)
 {
 	struct rt_bytes search = check->in->payload;
@@ -183,9 +184,10 @@ static const struct ac_pattern *authorize_process_pattern(const struct ac_permis
 					     : NULL;
 }
 
-/* Only a token that may run a process manager may use its command ids. An id holds only a hash of
- * the name, which no pattern can be matched against. So a pattern with a `*` covers every process
- * manager that is not in this node. */
+/* Returns true if the token may run the process manager whose command id the call uses; no other
+ * token may use such an id. The id holds only a hash of the process manager's name. Unless the
+ * process manager runs in this node, its name is therefore unknown, and any permission pattern with
+ * a `*` counts as a match. */
 static bool authorize_process_id(const struct check *check)
 {
 	const struct td_principal *principal = check->principal;

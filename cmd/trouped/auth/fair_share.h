@@ -21,7 +21,7 @@
 enum td_share {
 	TD_SHARE_RPC_CONNECTIONS,
 	TD_SHARE_HTTP_CONNECTIONS,
-	TD_SHARE_STREAMS,    /* each stream or connection above also uses a file descriptor */
+	TD_SHARE_STREAMS,    /* This resource and the two above also count as file descriptors. */
 	TD_SHARE_WS_CLIENTS, /* WebSocket clients, which also count as RPC connections */
 	TD_SHARE_UPLOADS,
 	TD_SHARE_BODY_BYTES,

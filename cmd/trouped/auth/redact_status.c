@@ -29,7 +29,8 @@ static const char *const plain_keys[] = {PR_FIELD(name), PR_FIELD(state), PR_FIE
 	PR_FIELD(runsIn), "type", PR_FIELD(types), PR_FIELD(tag), PR_FIELD(position),
 	PR_FIELD(stoppedAt), "stopped_at", PR_FIELD(haltedAt), PR_FIELD(label), PR_FIELD(code),
 	PR_FIELD(worker), "source", PR_FIELD(off), PR_FIELD(fullest), PR_FIELD(otherCluster), NULL};
-/* The keys that are always shown in a `strict` section, where even the names are user data. */
+/* The only keys whose strings are always shown in a status section marked `strict`. In such a
+ * section even the value of "name" is user data. */
 static const char *const strict_keys[] = {
 	PR_FIELD(state), PR_FIELD(verdict), PR_FIELD(breaker), NULL};
 
@@ -40,7 +41,8 @@ struct section {
 	bool strict;
 };
 
-/* The permission that each section needs. Strings outside these sections need `cluster`. */
+/* The permission that a caller needs to see each section of the status. To see the strings outside
+ * these sections, it needs the permission `cluster`. */
 static const struct section sections[] = {
 	{PR_FIELD(timers), AC_MAY_TIMERS, false, true},
 	{PR_FIELD(effects), AC_MAY_TIMERS, false, true},
@@ -52,7 +54,8 @@ static const struct section sections[] = {
 	/* The process managers among the consumers need the permission `process` instead. */
 	{PR_FIELD(consumers), AC_MAY_PROJECTION, true, false},
 	{PR_FIELD(workerTypes), AC_MAY_EVENTS, true, false},
-	{PR_FIELD(types), AC_MAY_EVENTS, true, false}, /* in `troupe release list` */
+	/* the section that `troupe release list` shows */
+	{PR_FIELD(types), AC_MAY_EVENTS, true, false},
 };
 
 /* For each kind of alert: the permission that its sentence needs, and the summary that other
@@ -253,8 +256,9 @@ static void redact_json(
 
 /* ---- protobuf ---- */
 
-/* Empties a consumer's strings whose fields are not in plain_keys, the keys that are always shown.
- * The strings about its workers (`owners`) are all in plain_keys. */
+/* Blanks each string field of a consumer, unless its name is in plain_keys, the list of fields that
+ * every caller may see. The nested messages about the consumer's workers (`owners`) need no
+ * blanking, since all their string fields are in that list. */
 static void redact_consumer(Troupe__Consumers__Consumer *consumer)
 {
 	const ProtobufCMessageDescriptor *type = consumer->base.descriptor;

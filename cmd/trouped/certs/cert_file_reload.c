@@ -1,7 +1,7 @@
 /* cert_file_reload.c - reloads the operator's certificate files (--tls-cert). Each check reads the
  * files whole and by name, so it does not matter how they are replaced. Changed files are installed
- * once two consecutive checks read the same contents, and only if the new certificate is no worse
- * than the current one. */
+ * once two consecutive checks read the same contents. A certificate that other nodes would reject
+ * never replaces an unexpired one that they accept. */
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -106,10 +106,13 @@ rt_err td_cert_files_refresh(struct td_certs *certs, struct rt_errinfo *info)
 	struct rt_tls_settings settings = {.chain = certs->seen[TD_CERTS_CHAIN],
 		.key = certs->seen[TD_CERTS_KEY],
 		.trust = certs->seen[TD_CERTS_TRUST],
-		.takes_servers = true}; /* the identity key proves membership */
+		/* Accept a peer's server certificate as its client certificate: membership is
+		 * proved by the peer's identity key. */
+		.takes_servers = true};
 	struct rt_tls *trial = RT_MUST(rt_tls_new());
 	char *top = NULL;
-	/* Without --tls-ca, other nodes must have the same CA as this node. */
+	/* Without --tls-ca, trust the CA of this node's own certificate, so other nodes must have
+	 * the same CA. */
 	if (settings.trust.size == 0 && rt_tls_set(trial, &settings, NULL) == RT_OK) {
 		top = RT_MUST(rt_tls_own_ca(trial));
 		settings.trust = rt_bytes_str(top);

@@ -18,7 +18,8 @@
 #define REFRESH_MS     500u
 #define HURRY_MS       20u /* the delay between the first attempts to announce the certificate */
 #define HURRY_STEPS    8u
-#define QUIET_STEPS    (HURRY_STEPS + 6u) /* attempts before the node logs why it waits */
+/* attempts to announce the certificate before the node logs why it is still waiting */
+#define QUIET_STEPS    (HURRY_STEPS + 6u)
 #define HOUR_MS        UINT64_C(3600000)
 /* expiry times this close count as equal, as when one script made both certificates */
 #define SAME_EXPIRY_MS 60000u

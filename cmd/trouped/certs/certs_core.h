@@ -52,7 +52,7 @@ struct td_certs {
 	char *join_ca;
 
 	uv_mutex_t refresh_lock; /* guards the fields up to `thread`; held during file I/O */
-	/* Contents of the operator's files at the last check; owned. */
+	/* Contents of the operator's certificate, key and CA files at the last check; owned. */
 	struct rt_bytes seen[TD_CERTS_FILES];
 	bool taken; /* the certificate and key in `seen` are in use */
 	bool fit;   /* other nodes would accept the installed certificate */

@@ -72,8 +72,8 @@ static void verbs_list(struct td_consumers *consumers, struct ac_call *call)
 	json_decref(all);
 }
 
-/* Responds with the projection's status in the named database. If none is named, prefers the first
- * database in which the projection is not running. */
+/* Responds with the projection's status in the named database. If no database is named, reports the
+ * first one in which the projection is not running or, if it runs in all, the last one. */
 static void verbs_answer_status(struct td_consumers *consumers, const char *name,
 	const char *database, struct ac_call *call)
 {

@@ -35,8 +35,8 @@ static json_t *listing_consumer_new(const char *name, const char *kind, const ch
 		PR_FIELD(rebuilding), false));
 }
 
-/* Nobody reads the events of a process manager that waits for the feature `runs`, so its lag is
- * unknown. */
+/* Sets the listed lag to null for a process manager that waits for the feature `runs` to be turned
+ * on. Nothing reads its events meanwhile, so the lag is unknown. */
 static void listing_drop_gated_lag(json_t *one)
 {
 	if (cmd_text_is(one, PR_FIELD(error), AC_GATE_WAITS)) {
@@ -131,7 +131,8 @@ static void listing_sum(json_t *one, const char *name, const json_t *part, const
 		one, name, json_integer(cmd_number_of(one, name) + cmd_number_of(part, part_name)));
 }
 
-/* Merges one shard thread's status of a process manager into the total in `one`. */
+/* Adds `part`, one shard thread's status of a process manager, to `one`, the total over all
+ * threads. */
 static void listing_add_part(json_t *one, const json_t *part)
 {
 	const json_t *halted = json_object_get(part, PR_FIELD(haltedAt));
@@ -213,9 +214,9 @@ void td_consumers_add_own(const struct ac_registry *registry, const json_t *stat
 
 /* ---- the form that `troupe projection` shows ---- */
 
-/* Returns the generation to show for the projection and database of `like`, among those whose flag
- * equals `rebuilding`. Prefers a generation with workers, then the newest. Returns NULL if none
- * matches. */
+/* Returns the generation in `list` to show for the projection and database of `like`, among those
+ * whose JSON field "rebuilding" equals `rebuilding`. Prefers a generation with workers, then the
+ * newest. Returns NULL if none matches. */
 static json_t *listing_generation(const json_t *list, const json_t *like, bool rebuilding)
 {
 	json_t *best = NULL, *one;

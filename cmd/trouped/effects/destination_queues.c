@@ -100,8 +100,9 @@ static bool destination_has_connection(const struct td_destination *destination,
 	       uv_now(all->loop) >= destination->not_before_ms;
 }
 
-/* Returns the destination's concurrency limit. Each request that hangs at a stalled URL path raises
- * it by one, to twice the configured limit at most. */
+/* Returns the destination's concurrency limit. Each request in flight to a stalled URL path raises
+ * the limit by one, so that hanging requests do not block other paths. The result is at most twice
+ * the configured limit. */
 static uint32_t destination_limit(const struct td_destination *destination)
 {
 	uint32_t limit = destination->all->limit, stalled = 0;

@@ -146,8 +146,8 @@ static bool attempt_may_look_up(const struct td_attempt *attempt)
 	const struct td_attempts *tries = attempt->tries;
 	const struct td_attempt *other;
 	LIST_FOREACH (other, &tries->lookups, lookup) {
-		/* Wait for a lookup of the same host, which fills libcurl's cache. A redirect
-		 * cannot wait. */
+		/* Wait if another attempt is looking up the same host, which fills libcurl's DNS
+		 * cache. An attempt that is following a redirect cannot wait. */
 		if (attempt->redirects == 0 &&
 			td_target_equal(&other->hop.target, &attempt->hop.target)) {
 			return false;
@@ -283,7 +283,8 @@ static void attempt_set_bounds(struct td_attempt *attempt)
 	curl_easy_setopt(easy, CURLOPT_WRITEFUNCTION, attempt_take_body);
 	curl_easy_setopt(easy, CURLOPT_WRITEDATA, &attempt->hop);
 	curl_easy_setopt(easy, CURLOPT_ERRORBUFFER, attempt->hop.why);
-	/* Any value makes libcurl decompress whatever the receiver has compressed. */
+	/* Ask for an uncompressed response. Setting this option to any value also makes libcurl
+	 * decompress a response that is compressed anyway. */
 	curl_easy_setopt(easy, CURLOPT_ACCEPT_ENCODING, "identity");
 	/* An effect's last attempt uses a new connection: no retry is left if the receiver closes
 	 * an idle one just as it is reused. */

@@ -39,7 +39,8 @@ struct td_attempts {
 struct td_attempt_result {
 	Troupe__Timers__Verdict verdict;
 	enum td_outcome outcome;
-	/* The attempt could not start for lack of a descriptor or a thread, and has no verdict. */
+	/* The attempt could not start for lack of a file descriptor or a thread, so `verdict` does
+	 * not apply. */
 	bool deferred;
 	bool not_sent;
 	uint32_t status;

@@ -100,7 +100,9 @@ bool td_ip_is_in(const struct td_ip *ip, const struct td_ip *network, uint32_t b
 	const struct range range = {*network, bits};
 	const struct td_ip meant = ip_meant(ip);
 	if (bits < TD_IP_V4_BITS && ip_begins(&meant, &all_v4)) {
-		return false; /* A wide IPv6 network must not match all of IPv4. */
+		/* An IPv6 network such as ::/0 must not match IPv4 addresses, which are held as
+		 * mapped IPv6. */
+		return false;
 	}
 	return ip_begins(ip, &range) || ip_begins(&meant, &range);
 }

@@ -19,13 +19,15 @@
 
 #define IDLE_WAIT_MS     20000u
 #define HOLD_WAIT_MS     2000u
-/* added to a long poll's wait to give its timeout; the sum stays within the 10 s lease */
+/* A long poll's timeout is its wait plus this margin. While the node holds leases, the sum stays
+ * below their duration of 10 s. */
 #define ANSWER_MS        5000u
 #define STALE_MS         10000u
 #define PAUSE_MIN_MS     50u
 #define PAUSE_MAX_MS     2000u
-#define PAUSE_OLDER_MS   30000u /* the backoff if the leader's release has no effects */
-#define FAILURES_QUIET   5u     /* failed calls before a warning; an election may cause this many */
+/* the backoff if the leader runs a Troupe version without effects */
+#define PAUSE_OLDER_MS   30000u
+#define FAILURES_QUIET   5u /* failed calls before a warning; an election may cause this many */
 #define TASK_BYTES_MIN   4096u
 #define REFUSALS_QUICK   3u
 #define REFUSAL_PAUSE_MS 200u
@@ -203,8 +205,8 @@ static void lease_poll_clear_counts(const struct td_polled_shard *shard)
 	}
 }
 
-/* Returns true if the node should ask this shard for more effects per destination: some destination
- * has as many as the shard may give now, and could use more. */
+/* Returns true if the node should raise its limit of leased effects per destination for this shard:
+ * some destination has reached that limit, and could take more effects. */
 static bool lease_poll_wants_more(const struct td_polled_shard *shard)
 {
 	bool few = false;
@@ -468,8 +470,8 @@ void td_lease_poll_stop(struct td_lease_poll *poller)
 	poller->destinations.stopping = true;
 }
 
-/* A poll (Take) that renews no lease ends the previous poll, and releases this node's effects for
- * other nodes. */
+/* Prepares for shutdown: sends each shard a last poll (Take) that renews no lease. That ends the
+ * previous poll, and releases the effects leased by this node for other nodes to send. */
 void td_lease_poll_leave(struct td_lease_poll *poller)
 {
 	poller->leaving = true;

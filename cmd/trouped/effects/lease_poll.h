@@ -22,7 +22,7 @@
 #include "cmd/trouped/effects/leader_transport.h"
 
 struct td_lease_poll {
-	/* The owner sets these two fields. */
+	/* The owner sets `transport` and `destinations`. */
 	struct td_transport *transport;
 	/* td_lease_poll_open sets the callback destinations.ended. */
 	struct td_destinations destinations;
@@ -44,8 +44,9 @@ void td_lease_poll_open(struct td_lease_poll *poller, uint32_t shard_count);
 void td_lease_poll_stop(struct td_lease_poll *poller);
 void td_lease_poll_leave(struct td_lease_poll *poller);
 void td_lease_poll_close(struct td_lease_poll *poller);
-/* After stop, returns true once all started attempts have been reported. After leave, returns true
- * once the leaders have responded. */
+/* After td_lease_poll_stop, returns true once the results of all started attempts have been
+ * reported. After td_lease_poll_leave, returns true once the shards' leaders have responded to the
+ * release of the leases. */
 bool td_lease_poll_is_idle(const struct td_lease_poll *poller);
 
 #endif

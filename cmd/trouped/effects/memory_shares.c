@@ -24,12 +24,14 @@
 #define VALID_MOVING_MS 50u
 #define PREFETCH_MS     (VALID_MS + 200u)
 
-/* Upper bounds for the parts of a packed Take, the poll for effects: its fixed fields, each lease
- * that it renews (HOLD), and each URL to skip. A leader rejects a Take that is too large. */
+/* Upper bounds on the encoded size of a Take, the request with which this node polls a leader for
+ * effects. TAKE_* is for its fixed fields, HOLD_* for each lease that it renews, and SKIP_* for
+ * each URL for which it wants no effects. A leader rejects a Take that is too large. */
 #define TAKE_BYTES  32u
 #define TAKE_FIELDS 3u
 #define HOLD_BYTES  11u
-#define SKIP_BYTES  13u /* not counting the destination and the path */
+/* bytes for one URL to skip, without the text of its destination and path */
+#define SKIP_BYTES  13u
 #define SKIP_FIELDS 5u
 
 static bool shares_is_used_up(const struct td_destination *destination)
@@ -67,8 +69,8 @@ bool td_shares_accept(struct td_destinations *all, const Troupe__Timers__Task *g
 	const struct td_path *path = td_path_find(
 		&all->paths, &destination->root, ac_effect_path(rt_bytes_str(given->effect->url)));
 	if (given->left_ms == 0 && td_path_is_open(path)) {
-		/* The effect has timed out, so accept it only to have it parked (dead-lettered) at
-		 * once. */
+		/* The effect's deadline has passed, so accept it only to have it parked
+		 * (dead-lettered) at once. */
 		return true;
 	}
 	while (path != NULL && !shares_path_refuses(all, path, PREFETCH_MS)) {
@@ -87,8 +89,9 @@ bool td_shares_is_surplus(const struct td_task *task)
 	return path != NULL;
 }
 
-/* Asks the leader to skip the effects for this URL prefix, if that still fits into the poll (Take).
- * Otherwise the leader offers those effects, and this node refuses them. */
+/* Adds this URL prefix to the next poll (the message Take), so that the leader skips its effects.
+ * If the poll has no space left, does nothing: the leader then offers those effects, and this node
+ * refuses them. */
 static void skips_add(struct td_skips *skips, struct td_path *path, uint32_t valid_ms)
 {
 	struct td_destination *destination =
@@ -119,14 +122,16 @@ void td_skips_init(
 		.valid_ms = UINT32_MAX};
 	TAILQ_FOREACH (destination, &all->list, list) {
 		if (shares_is_used_up(destination)) {
-			/* Ask again sooner if the destination's requests are recent or get
-			 * responses, since its memory may be freed soon. */
+			/* Reconsider this skip sooner if the destination has recently become busy
+			 * or has recently responded, since its share of memory may be freed
+			 * soon. */
 			bool moving = uv_now(all->loop) - destination->root.progress_ms < VALID_MS;
 			skips_add(skips, &destination->root, moving ? VALID_MOVING_MS : VALID_MS);
 		}
 	}
-	/* An open circuit breaker needs one effect as its probe. The shard that supplied the path's
-	 * last effect is asked first. If it has one, the other shards need not read theirs. */
+	/* An open circuit breaker needs one effect as its probe. The shard that supplied the last
+	 * effect for the URL path is asked first. If it has another, the other shards need not read
+	 * their effects. */
 	LIST_FOREACH (path, &all->paths.restricted, restricted) {
 		if (shares_path_refuses(all, path, path->shard == shard ? PREFETCH_MS : 0)) {
 			skips_add(skips, path, VALID_MS);

@@ -26,13 +26,15 @@ struct td_skips {
 
 /* Returns true if the node should accept a task that a leader offers. */
 bool td_shares_accept(struct td_destinations *all, const Troupe__Timers__Task *given);
-/* Returns true if a waiting task should be released to its leader. */
+/* Returns true if a waiting task should be given back to its shard's leader, because requests to
+ * its URL hang or their circuit breaker is open. One task is kept as the breaker's probe. */
 bool td_shares_is_surplus(const struct td_task *task);
 /* Returns true if circuit breaker probes must wait because the memory for them is used up. */
 bool td_shares_probes_wait(const struct td_destinations *all);
 
 /* Lists the destinations and URL prefixes whose effects td_shares_accept would refuse from a shard,
- * as far as the list fits into a poll (Take) that also renews `holds` leases. */
+ * so that the shard can skip them. The list is cut to fit into one poll for effects (the call Take)
+ * that also renews `holds` leases. */
 void td_skips_init(
 	struct td_skips *skips, struct td_destinations *all, uint32_t shard, size_t holds);
 void td_skips_done(struct td_skips *skips);

@@ -19,8 +19,8 @@
 #define KEY_BYTES_MIN  24u /* the minimum of the Standard Webhooks specification */
 #define ITEMS_MAX      16u
 #define HEADER_MAX     8192u
-/* A shorter word of a header is not masked if another word follows: it is a scheme such as
- * "Bearer", or a name. */
+/* A word of a secret header that is shorter than this is not masked if another word follows it.
+ * Such a word is taken to be a scheme such as "Bearer", or a name. */
 #define WORD_CHARS_MIN 8u
 #define BETWEEN_WORDS  " \t,;=:\""
 

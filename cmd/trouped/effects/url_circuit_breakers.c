@@ -37,7 +37,8 @@ struct td_path *td_path_root_of(struct td_path *path)
 	return path;
 }
 
-/* Keeps paths->restricted and the root's count of open breakers up to date. */
+/* Lists the path in paths->restricted exactly if it is stalled or its circuit breaker is open, and
+ * updates the root path's count of open breakers. */
 static void path_update_lists(struct td_paths *paths, struct td_path *path)
 {
 	bool open = td_breaker_is_open(&path->breaker), restricted = open || path->stalled;
@@ -73,7 +74,7 @@ static void path_note_idle(struct td_paths *paths, struct td_path *path)
 	}
 }
 
-/* Frees a path without children. */
+/* Frees a node of the tree of URL prefixes. The node must have no children. */
 static void path_free(struct td_paths *paths, struct td_path *path)
 {
 	RT_ASSERT(path->parent != NULL && path->tasks == 0 && !path->stalled);

@@ -77,9 +77,9 @@ struct td_path {
 	LIST_ENTRY(td_path) sibling, bucket;
 	struct td_idle_paths *idle_in;
 	TAILQ_ENTRY(td_path) idle;
-	/* `epoch` grows whenever the breaker closes. blamed_epoch is parent->epoch + 1 if the
-	 * parent's breaker has counted this path's failure since then, so that it counts only
-	 * once. */
+	/* `epoch` grows whenever this path's breaker closes. When the parent's breaker counts a
+	 * failure of this path, blamed_epoch is set to parent->epoch + 1, so that the path counts
+	 * only once in each epoch of the parent. */
 	uint32_t epoch, blamed_epoch;
 	bool shared, unreachable, listed, listed_open;
 };
@@ -105,8 +105,8 @@ struct td_path *td_path_root_of(struct td_path *path);
 
 /* Returns the longest known path that covers `text`, a URL's path and query. */
 struct td_path *td_path_find(struct td_paths *paths, struct td_path *root, struct rt_bytes text);
-/* Returns the exact path for a new task, and creates it if needed. first_attempt is true if the
- * effect has not failed before. */
+/* Returns the tree node for exactly `text`, the URL path and query of a new task, and creates the
+ * node if needed. first_attempt is true if the effect has not failed before. */
 struct td_path *td_path_acquire(
 	struct td_paths *paths, struct td_path *root, struct rt_bytes text, bool first_attempt);
 void td_path_release(struct td_paths *paths, struct td_path *path);
@@ -115,16 +115,18 @@ void td_path_release(struct td_paths *paths, struct td_path *path);
 bool td_path_is_open(const struct td_path *path);
 bool td_path_is_stalled(const struct td_path *path);
 bool td_path_admits(const struct td_path *path, uint64_t now_ms);
-/* Records that a request to the path starts, which is the probe of each open breaker on its way.
- * `request` serves only as an identity. Call td_path_end for every request that was started. */
+/* Records that a request to the URL path starts. The request becomes the probe of each open circuit
+ * breaker of the path or its prefixes. `request` serves only as an identity. Call td_path_end for
+ * every request that was started. */
 void td_path_begin(struct td_path *path, const void *request, uint64_t now_ms);
 void td_path_end(struct td_paths *paths, struct td_path *path, const void *request,
 	enum td_outcome outcome, uint64_t began_ms, uint64_t now_ms);
 
-/* Closes the breakers below a root that have had no task to probe with for 15 minutes. */
+/* Closes each open circuit breaker, among the URL paths below `root`, that has had no effect to
+ * send as a probe request for 15 minutes. */
 void td_path_root_expire(struct td_paths *paths, const struct td_path *root, uint64_t now_ms);
-/* Marks the path as stalled: it admits no request until one in flight gets a response or all have
- * ended. */
+/* Marks the URL path as stalled: no new request to it may start until a request in flight gets a
+ * response, or all requests in flight have ended. */
 void td_path_stall(struct td_paths *paths, struct td_path *path);
 
 #endif

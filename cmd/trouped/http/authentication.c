@@ -251,8 +251,8 @@ bool td_http_authenticate(struct td_request *request)
 	if (http_auth_check_token(request, &refusal)) {
 		return true;
 	}
-	/* Tests the token with KIND_TYPES, which every token may call except an invitation (the
-	 * token with which a new node joins). */
+	/* To test that the token is valid, ask whether it may make a KIND_TYPES call. Every token
+	 * may, except an invitation (the token with which a new node joins). */
 	bool good = refusal.code == TROUPE__CODE__CODE_OK &&
 		    td_http_auth_may(request, TROUPE__KIND__KIND_TYPES, "", "", "");
 	td_http_conn_set_trusted(request->conn, good || !required);

@@ -189,7 +189,8 @@ static void answer_decode_parts(struct td_request *request)
 			in->refused_part = out.call_id;
 		} else if (!rt_bytes_equal(call->type, request->call.in.type) ||
 			   !rt_bytes_equal(call->id, request->call.in.id)) {
-			/* Skips the call's own entity, which td_answer_decode has added. */
+			/* The `if` skips the entity that the call addresses: td_answer_decode has
+			 * added its position. */
 			td_position_write(&request->written, call->type, call->id, out.seq);
 		}
 	}

@@ -15,11 +15,12 @@
 #define BODY_RATE            16u
 #define RETRY_MS             1000u  /* the shortest delay that Retry-After can express */
 #define LINGER_MS            10000u /* how long input is still discarded before a close */
-#define ENDING_MS            1000u  /* the longest timeout during shutdown */
+#define ENDING_MS            1000u  /* during shutdown, no connection timeout is longer than this */
 #define OVERFLOW_MS          250u /* how long an overflow connection waits for its request header */
 #define UNTRUSTED_READ_BYTES 4096u
-/* A connection moves to a shard thread after this many consecutive light requests. For a client
- * that makes only one request, moving costs more than it saves. */
+/* A connection moves to a shard thread after this many consecutive light requests: small commands
+ * and queries, which a shard thread can serve itself (http_core.h). For a client that makes only
+ * one request, moving costs more than it saves. */
 #define LIGHT_REQUESTS       2u
 
 /* The timeout of each state, or 0 if it has none. */
@@ -78,8 +79,9 @@ void td_http_conn_set_state(struct td_http_conn *conn, enum td_http_conn_state s
 	}
 }
 
-/* An untrusted (unauthenticated) connection belongs in the handshake queue. On a shard thread this
- * only sets the flag, and td_http_conn_continue then moves such a connection to the accept loop. */
+/* Records whether the connection is authenticated (`trusted`). An unauthenticated connection must
+ * wait for its turn in the handshake queue, which belongs to the loop that accepts connections. So
+ * on a shard thread it is only flagged, and td_http_conn_continue later moves it to that loop. */
 void td_http_conn_set_trusted(struct td_http_conn *conn, bool trusted)
 {
 	struct td_net_conn *base = &conn->base;
@@ -350,8 +352,9 @@ bool td_http_conn_claim_slot(struct td_http_conn *conn, char *why, size_t why_si
 
 static void http_conn_ready(struct td_net_conn *base, int events);
 
-/* Serves the input that has arrived, since closing with unread input would reset the connection
- * anyway. Then responds with 503 if the connection is still not admitted and has no request. */
+/* Rejects a connection that is over the limit. First serves any input that has arrived, because
+ * closing with unread input would reset the connection. Then responds with 503, unless the
+ * connection has been admitted meanwhile or a request has begun. */
 static void http_conn_reject(struct td_net_conn *base)
 {
 	struct td_http_conn *conn = http_conn_of(base);
@@ -421,7 +424,8 @@ static void http_conn_timeout(struct td_net_conn *base)
 	struct td_http_conn *conn = http_conn_of(base);
 	struct td_http_loop *loop = td_http_loop_of(conn);
 	conn->timer_ms = UINT64_MAX;
-	/* Polls once more, in case this thread has stalled and not the client. */
+	/* Try the socket once more before timing out: the delay may be this thread's, not the
+	 * client's. */
 	http_conn_ready(base, http_conn_is_opening(conn) ? 0 : base->events & ~UV_PRIORITIZED);
 	if (base->slot == TD_SLOT_OVERFLOW && base->accepted_ms + OVERFLOW_MS <= loop->now_ms) {
 		td_net_reject(base);

@@ -61,10 +61,13 @@ struct td_http_conn {
 	struct td_http_server *server;
 	struct td_request *request; /* NULL between requests */
 	struct td_auth_state auth_state;
-	/* The token whose fair share the connection counts against, or NULL. */
+	/* Consecutive "light" requests, including the current one: those that a shard thread may
+	 * serve (http_core.h). */
 	struct td_principal *owner;
 	enum td_http_conn_state state;
-	uint32_t light_requests; /* consecutive light requests, including the current one */
+	/* consecutive "light" requests (those that a shard thread may serve), including the current
+	 * one */
+	uint32_t light_requests;
 	bool trusted;
 	bool close_after; /* close after the current response */
 	bool lingers;     /* enter TD_CONN_LINGERING before closing */
@@ -91,8 +94,8 @@ void td_http_conn_set_state(struct td_http_conn *conn, enum td_http_conn_state s
 void td_http_conn_set_trusted(struct td_http_conn *conn, bool trusted);
 /* Returns false if the connection's file descriptor is one of those reserved for the store. */
 bool td_http_conn_fd_allowed(const struct td_http_conn *conn);
-/* Tries to admit an overflow connection. Returns true if the connection is admitted. Otherwise
- * writes the reason to `why`. */
+/* Tries to admit a connection that was accepted beyond the connection limit (an overflow
+ * connection). Returns true if the connection is admitted. Otherwise writes the reason to `why`. */
 bool td_http_conn_claim_slot(struct td_http_conn *conn, char *why, size_t why_size);
 
 /* Sends the parts with one write, and buffers what the kernel does not accept at once. An error

@@ -7,8 +7,9 @@
 #include "cmd/trouped/http/api/builtin_routes.h"
 #include "cmd/trouped/http/http_core.h"
 
-/* The wildcard exposes applications' headers; the names are for browsers without wildcard
- * support. */
+/* The value of Access-Control-Expose-Headers. "*" lets scripts read any header, including an
+ * application's own. Troupe's headers are also listed by name, for browsers that do not support
+ * "*". */
 #define EXPOSED                                                                        \
 	"ETag, Location, Allow, Retry-After, WWW-Authenticate, X-Position, X-Parked, " \
 	"Idempotent-Replayed, *"

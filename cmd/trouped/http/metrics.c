@@ -137,8 +137,8 @@ static void http_metrics_respond(struct td_request *request, enum td_metrics_for
 		td_http_auth_forbid(request, "status");
 	} else {
 		struct ac_call *call = td_http_deferred_call(request);
-		/* The call only carries the result. Completing a PING has no side effects on the
-		 * request. */
+		/* The call only carries the metrics back. Its kind is PING because the completion
+		 * of a PING has no side effects on the HTTP request. */
 		call->in.kind = TROUPE__KIND__KIND_PING;
 		td_metrics_ask(request->server->metrics.metrics, form, call);
 	}

@@ -27,7 +27,8 @@ static void multipart_parameter(const char *line, const char *name, char *out, s
 	}
 }
 
-/* Takes the boundary from `type`, or returns false. The first boundary needs no CR LF before it. */
+/* Takes the boundary from `type`, the value of Content-Type. Returns false if it has none. The
+ * first boundary needs no CR LF before it, so these two bytes count as already matched. */
 static bool multipart_set_border(struct td_multipart *form, const char *type)
 {
 	memcpy(form->boundary, "\r\n--", 4);
@@ -123,8 +124,8 @@ static enum td_multipart_state multipart_end(struct td_multipart *form)
 	return TD_MULTIPART_PREAMBLE;
 }
 
-/* Consumes one byte after a boundary. The part's headers are buffered with the CR LF before
- * them. */
+/* Consumes the next byte of what follows a boundary: either the closing "--", or the part's
+ * headers, which are buffered together with the CR LF before them. */
 static bool multipart_header(struct td_multipart *form, char c)
 {
 	if (form->header_size == 0 && (c == ' ' || c == '\t')) {

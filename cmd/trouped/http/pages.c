@@ -56,7 +56,8 @@ static const char *pages_type_of(const char *name)
  * served, and explain why they do not work. */
 bool td_pages_have_examples(const struct td_http_server *server)
 {
-	/* The examples are registered first, so it is enough to check the first type. */
+	/* The examples are registered before any other type, so if they are loaded, the first type
+	 * is an example's. */
 	const struct ac_registry *registry = server->options.registry;
 	return ac_example_state_of_type(registry, ac_registry_known_at(registry, 0)) !=
 	       AC_EXAMPLE_NONE;

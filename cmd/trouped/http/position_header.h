@@ -26,8 +26,8 @@ struct td_position {
 	 * restore (proto/position.h); 0 if not given. */
 	uint32_t marks[SH_SHARDS_MAX];
 	struct rt_bytes rest; /* the text that is not parsed yet */
-	/* How many of the items so far were whole feed positions. Their number is limited, because
-	 * each costs a pass over all shards. */
+	/* How many of the header's items parsed so far were whole feed positions. Their number is
+	 * limited, because each costs a pass over all shards. */
 	uint32_t tokens;
 	/* The event to look up after TD_POSITION_EVENT. */
 	struct rt_bytes type, id;

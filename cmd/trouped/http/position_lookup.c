@@ -32,8 +32,9 @@ static bool lookup_may_know(const struct td_request *request, const struct td_po
 	return may;
 }
 
-/* Reads the event that the header names. Waits for it only if the caller may learn whether it
- * exists. `rests` is true for X-Depends-On, which needs that permission. */
+/* Reads the event that the request's header names. Waits for the event to appear only if the caller
+ * has permission to learn whether it exists. `rests` is true for the header X-Depends-On, which is
+ * rejected without that permission. */
 static void lookup_ask(struct td_request *request, bool rests)
 {
 	const struct td_position *position = request->positions.looking;
@@ -62,7 +63,8 @@ static void lookup_ask(struct td_request *request, bool rests)
 	td_http_submit_call(request, TD_POSITION_WAIT_MS + 1000, true);
 }
 
-/* Prints all positions that the header has named as one feed position. */
+/* Ends the lookup: combines all positions that the request header lists into one feed position, and
+ * sets *out to its text. */
 static void lookup_end(struct td_request *request, struct rt_bytes *out)
 {
 	char token[PR_POSITION_MAX(SH_SHARDS_MAX)];

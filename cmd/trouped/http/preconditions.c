@@ -151,8 +151,8 @@ bool td_preconditions_allow(
 	const struct td_preconditions *preconditions, uint64_t seq, uint64_t *expected)
 {
 	if (preconditions->exists) {
-		/* Any sequence number will do now, since an entity that exists never stops
-		 * existing. */
+		/* The request only requires that the entity exists. Once it does, it never stops
+		 * existing, so no expected sequence number is needed. */
 		*expected = 0;
 		return seq > 0;
 	}

@@ -181,8 +181,9 @@ static bool request_may_send(void *arg, const char *type, const char *id, const 
 	return td_http_auth_may(arg, TROUPE__KIND__KIND_COMMAND, type, id, name);
 }
 
-/* Keeps an application's route from calling system types and commands. The route may take names
- * from its path, on a node that requires no token. */
+/* Keeps an application's route from calling system types and commands. Otherwise, on a node that
+ * requires no token, anyone could reach them through a route that takes the type or command name
+ * from the URL path. */
 static void request_forbid_system_calls(struct troupe_http *http)
 {
 	bool calls = http->want == AC_EXCHANGE_COMMAND || http->want == AC_EXCHANGE_QUERY;
@@ -290,8 +291,8 @@ static bool request_retry_if_match(struct td_request *request)
 	return true;
 }
 
-/* Resumes a request after its connection has moved to the accept loop, or after its token has been
- * looked up. */
+/* Resumes a request after its connection has moved from a shard thread to the event loop that
+ * accepts connections, or after its token has been looked up. */
 static void http_request_resume(struct td_request *request)
 {
 	request->server->awaiting -= request->moves ? 0 : 1;
@@ -316,8 +317,8 @@ void td_request_answered(struct td_request *request)
 	if (request->call.in.kind == TROUPE__KIND__KIND_STATUS && !request->call.auth.limited &&
 		code != TROUPE__CODE__CODE_UNAUTHENTICATED &&
 		code != TROUPE__CODE__CODE_FORBIDDEN) {
-		/* Any status response, even an error, ends the readiness check's wait for the shard
-		 * threads. */
+		/* The readiness check measures how long the shard threads leave a status call
+		 * without a response. Any response, even an error, ends that wait. */
 		request->server->status_asked_ms = 0;
 	}
 	if (request->stream != NULL) {
@@ -351,9 +352,10 @@ void td_request_answered(struct td_request *request)
 	}
 }
 
-/* Rejects an Idempotency-Key that was used with different content, since replaying the first
- * response would claim that this request was done. For a caller with a token, request_call sends
- * the rejection later, and only if the token may make the call. */
+/* Rejects a request whose Idempotency-Key was used before with different content, since replaying
+ * the first response would claim that this request was done. Returns true if it has responded. For
+ * a caller with a token, the rejection is left to request_call, which first checks that the token
+ * may make the call. */
 static bool request_key_reused(struct td_request *request)
 {
 	if (!request->preconditions.keyed || request->match.route->builtin != NULL ||

@@ -115,14 +115,16 @@ struct td_request {
 	struct troupe_http_request in; /* the input of the route's handler */
 	_Alignas(max_align_t) uint8_t keep[TROUPE_HTTP_KEEP];
 	char uuid[TD_UUID_CHARS];
-	/* The 16 bytes of the UUID, followed by the handler's step. */
+	/* The id of the request's current command: the 16 bytes of `uuid`, and one byte with the
+	 * handler's step number. */
 	uint8_t command_id[17];
 
 	struct ac_call call;
 	struct rt_post post; /* carries the completed call to the connection's thread */
 	struct td_preconditions preconditions;
-	/* A hash of the request's content, to detect a reused Idempotency-Key. 0 if there is none,
-	 * or if the entity checks it. */
+	/* A hash of the request's content, to detect an Idempotency-Key that is reused for
+	 * different content. 0 if no hash was computed, or if the target entity detects such reuse
+	 * itself. */
 	uint64_t content;
 	/* The troupe.Kind of the next call, for built-in handlers that make a call which http.want
 	 * cannot express. */

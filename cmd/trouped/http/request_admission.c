@@ -20,9 +20,9 @@ bool td_request_wants_sse(const struct td_request *request)
 	if (accept == NULL || strcmp(request->head.method, "GET") != 0) {
 		return false;
 	}
-	/* Other routes stream only if the client accepts nothing else. A stream over the limit gets
-	 * a 200 with a retry delay, which a client that also accepts JSON would mistake for
-	 * success. */
+	/* Routes other than /v1/feed stream only if the client accepts nothing but server-sent
+	 * events. A request over the limit on streams gets a 200 with a retry delay, which a client
+	 * that also accepts JSON would mistake for success. */
 	return strcmp(request->path, "/v1/feed") == 0 ? strstr(accept, "text/event-stream") != NULL
 						      : strcmp(accept, "text/event-stream") == 0;
 }
@@ -339,8 +339,9 @@ static bool request_is_light(const struct td_request *request)
 	       route->builtin->handle == td_v1_query || route->builtin->handle == td_v1_together;
 }
 
-/* Admits a light request (one cheap enough for a shard thread) on any thread. Any other request
- * must first move to the accept loop, which is done by completing a dummy call. */
+/* Admits a light request (one cheap enough for a shard thread) on the current thread. Any other
+ * request must first move to the accept loop's thread. Connections move when a call completes, so
+ * this function completes a dummy call. */
 static void request_choose_thread(struct td_request *request)
 {
 	struct td_http_conn *conn = request->conn;

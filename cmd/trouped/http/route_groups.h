@@ -22,8 +22,9 @@ RT_NODISCARD rt_err td_groups_read(
 	const char *const *words, uint32_t *out, struct rt_errinfo *info);
 /* Appends the names of the groups as a JSON array. */
 void td_groups_print(uint32_t groups, struct pr_buffer *out);
-/* If the route belongs to a built-in example, returns whether a worker has reserved or taken over
- * the example's type names. Otherwise returns AC_EXAMPLE_NONE. */
+/* If the route belongs to a built-in example, returns that example's state: whether it still has
+ * its type names, or a worker has reserved or taken them over. Otherwise returns
+ * AC_EXAMPLE_NONE. */
 enum ac_example_state td_route_example_state(
 	const struct ac_registry *registry, const struct td_route *route);
 

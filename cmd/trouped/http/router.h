@@ -24,7 +24,8 @@ struct td_request;
 struct td_upload_route;
 
 /* A route that the HTTP server implements itself, unlike the routes of applications. Its handler
- * either needs no aggregate or passes JSON through. */
+ * knows no aggregate's message types: it either calls no aggregate, or passes the JSON on
+ * unchanged. */
 struct td_builtin_route {
 	/* Method, path and documentation. Its `handle` is NULL; the handler below is used
 	 * instead. */

@@ -181,9 +181,9 @@ static void put_id(struct td_request *request, const char *position)
 	request->stream->id_ms = rt_clock_now_ms();
 }
 
-/* Moves one shard of the cursor to `offset`, and updates its history mark, which tells logs apart
- * that have diverged after a restore. If the page's start and end have the same mark, it holds for
- * every offset between them. Otherwise the mark between them is unknown (0). */
+/* Sets the cursor's offset in one shard, and updates that shard's mark, which tells apart logs that
+ * have diverged after a restore. If the page has the same mark at its start and its end, that mark
+ * is valid for every offset in between. Otherwise those offsets get the mark 0 (unknown). */
 static void move_shard(struct td_sse_cursor *sse_cursor, uint32_t shard, uint64_t offset)
 {
 	sse_cursor->offsets[shard] = offset;

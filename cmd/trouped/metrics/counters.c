@@ -45,8 +45,9 @@ struct td_thread_counters {
 	/* Caches the last type that was found, since consecutive calls often have the same type. */
 	struct rt_bytes type;
 	size_t first_of_type;
-	_Atomic(struct cell *) cells[CELLS];     /* allocated on first use; release store */
-	_Atomic(struct responses *) responses[]; /* one for each route; allocated like `cells` */
+	_Atomic(struct cell *) cells[CELLS]; /* allocated on first use; release store */
+	/* one for each HTTP route; allocated on first use, and published with a release store */
+	_Atomic(struct responses *) responses[];
 };
 
 struct responses {

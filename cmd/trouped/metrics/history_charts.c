@@ -5,7 +5,7 @@
 
 #include "cmd/trouped/metrics/metrics_core.h"
 
-#define YOUNG_MS 1000u /* a step that is younger than this has too little data */
+#define YOUNG_MS 1000u /* a chart interval that began less than this ago has too little data */
 
 enum chart {
 	COMMANDS,

@@ -83,9 +83,9 @@ static json_t *metrics_add_alerts(struct td_alerts *alerts, json_t *status)
 	return with != NULL ? with : status;
 }
 
-/* Sorts the consumers into the lists that status_to_metrics.c reads. Every node knows the process
- * managers that run in workers, but only the node that feeds one exports its counters, so that a
- * sum over all nodes is correct. */
+/* Splits the status's consumers into the lists that status_to_metrics.c reads. Every node knows the
+ * process managers that run in workers. But only the node that feeds events to a process manager
+ * exports its counters, so that a sum over all nodes counts them once. */
 static void metrics_add_consumers(json_t *status)
 {
 	json_t *known = RT_MUST(json_array()), *processes = RT_MUST(json_array());

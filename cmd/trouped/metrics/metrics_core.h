@@ -86,8 +86,8 @@ struct rt_latency_snapshot td_families_syncs(const struct td_metrics_sample *sam
 #define TD_CHARTS        14u
 
 struct td_charts {
-	uint64_t steps;         /* the number of completed steps */
-	uint64_t due_ms;        /* when the current step ends */
+	uint64_t steps;         /* the number of completed intervals of TD_CHART_STEP_MS */
+	uint64_t due_ms;        /* when the charts' current sampling interval (step) ends */
 	struct td_charts_base { /* the totals at the start of the current step */
 		uint64_t at_ms;
 		struct td_totals totals;

@@ -105,7 +105,8 @@ void td_exposition_value(struct td_exposition *out, double value)
 	out->labels.size = 0;
 }
 
-/* Exports every second latency bucket. An integer bound is written as 1.0, as OpenMetrics asks. */
+/* Exports only every other latency bucket. An integer bound is written as 1.0, as OpenMetrics
+ * asks. */
 void td_exposition_histogram(struct td_exposition *out, const struct rt_latency_snapshot *times)
 {
 	size_t own = out->labels.size;

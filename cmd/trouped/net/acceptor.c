@@ -10,7 +10,8 @@
 #include "runtime/base/container.h"
 
 #define ACCEPTS       32u /* the most accepts in a row before open connections are served */
-/* The most evictions to admit one connection. Evicting an overflow connection frees no capacity. */
+/* The most connections that are evicted to admit a new one. Several may be needed, because evicting
+ * a connection that was itself accepted beyond the limit (overflow) frees no capacity. */
 #define EVICTIONS_MAX 4u
 #define PAUSE_MS      10u
 
@@ -176,8 +177,9 @@ static int acceptor_accept(struct td_net *net, const struct td_listen_socket *so
 	return 0;
 }
 
-/* Accepts a client that is known to be waiting. If necessary, evicts an overflow connection or
- * closes a spare descriptor first. Returns false if no client can be accepted now. */
+/* Accepts a client that is known to be waiting. If necessary, first evicts a connection that was
+ * accepted beyond the limit (overflow), or closes a descriptor kept in reserve. Returns false if no
+ * client can be accepted now. */
 static bool acceptor_accept_first(struct td_net *net, const struct td_listen_socket *socket)
 {
 	if (acceptor_overflow_full(net) && !acceptor_evict_overflow(net)) {

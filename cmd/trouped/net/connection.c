@@ -4,7 +4,8 @@
 #include "runtime/base/container.h"
 
 #define YIELD_BYTES     ((size_t)256 << 10) /* the loop yields after reading this much */
-#define READ_COST_BYTES 1024u               /* added to read_bytes for every read */
+/* each read counts this much extra towards YIELD_BYTES */
+#define READ_COST_BYTES 1024u
 
 static const struct td_net_ops *net_conn_ops(const struct td_net_conn *conn)
 {
@@ -83,7 +84,8 @@ void td_net_conn_set_stalled(struct td_net_conn *conn, bool stalled)
 void td_net_conn_hold(struct td_net_conn *conn, size_t bytes)
 {
 	struct td_net_loop *loop = td_net_conn_loop(conn);
-	size_t more = bytes - conn->held_bytes; /* wraps around if the connection holds less */
+	/* If `bytes` is smaller, this wraps around, so that the additions below subtract. */
+	size_t more = bytes - conn->held_bytes;
 	if (more != 0) {
 		conn->held_bytes = bytes;
 		loop->held_bytes += more;

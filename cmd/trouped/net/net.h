@@ -94,11 +94,13 @@ struct td_net_ops {
 	/* Releases what the server has allocated for the loop. May be NULL. */
 	void (*clear_loop)(struct td_net_loop *loop);
 
-	/* Initializes a connection that was just accepted, before it arrives in the accept loop. */
+	/* Initializes a connection that was just accepted. It is called before `arrived`, which
+	 * reports that the connection has entered the accept loop. */
 	void (*accepted)(struct td_net_conn *conn, const struct td_listen_socket *socket);
 	/* The connection has entered its loop, and polls for nothing yet. */
 	void (*arrived)(struct td_net_conn *conn);
-	/* The connection leaves its loop, to move or to close, as its state shows. */
+	/* The connection is about to leave its event loop. conn->state says whether it moves to
+	 * another loop or closes. */
 	void (*leaving)(struct td_net_conn *conn);
 	/* The connection is closed. The server frees it, now or later, with free(). */
 	void (*closed)(struct td_net_conn *conn);
@@ -111,8 +113,9 @@ struct td_net_ops {
 	/* Sends a last response on a connection that was accepted over the limit. The connection is
 	 * closed afterwards, unless it has been admitted meanwhile. */
 	void (*reject)(struct td_net_conn *conn);
-	/* Makes room for `favoured` by closing another unauthenticated client that is not in the
-	 * handshake queue. Spares new clients. Returns false if none was closed. May be NULL. */
+	/* Makes room for the connection `favoured` by closing another unauthenticated connection,
+	 * one that is not waiting in the handshake queue. Recently accepted connections are spared.
+	 * Returns false if none was closed. May be NULL. */
 	bool (*evict_other)(const struct td_net_conn *favoured);
 };
 
@@ -123,7 +126,8 @@ struct td_net_options {
 	struct rt_tls *tls;
 	/* New connections wait in the handshake queue until they have authenticated. */
 	bool queues;
-	bool evicts; /* Connections in the handshake queue are evicted at the connection limit. */
+	/* At the connection limit, unauthenticated connections are closed to admit new ones. */
+	bool evicts;
 	/* How long a new connection is safe from eviction, so that it can get a response. */
 	uint32_t grace_ms;
 };
@@ -179,11 +183,11 @@ void td_net_close(struct td_net *net);
 void td_net_done(struct td_net *net);
 
 /* ---- acceptor.c; on the accept loop ---- */
-/* Admits the connection if the server is below its limit, or can get there by evicting an
- * unauthenticated connection. Returns false otherwise. */
+/* Counts the connection against the connection limit that `slot` selects, even if that exceeds the
+ * limit. On a shard thread, neither the old nor the new `slot` may be TD_SLOT_OVERFLOW. */
 bool td_net_admit(struct td_net_conn *conn);
-/* Counts the connection as `slot` from now on, whatever the limit. On a shard thread, neither the
- * old nor the new value may be TD_SLOT_OVERFLOW. */
+/* Changes the limit that the connection counts against to `slot`, even if that limit is reached. On
+ * a shard thread, neither the old nor the new value may be TD_SLOT_OVERFLOW. */
 void td_net_set_slot(struct td_net_conn *conn, enum td_net_slot slot);
 /* Calls ops->reject for a connection that was accepted over the limit, and closes it unless that
  * call has admitted it. */

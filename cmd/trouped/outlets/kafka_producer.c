@@ -13,9 +13,10 @@
 #include "runtime/base/container.h"
 #include "sharding/shard.h"
 
-#define SLICE_MS       100    /* how often a resumable librdkafka call checks `cancelled` */
-#define WAIT_MS        15000u /* the total timeout of a resumable call */
-#define CALL_MS        5000   /* the timeout of the other librdkafka calls */
+#define SLICE_MS       100 /* how often a resumable librdkafka call checks `cancelled` */
+/* Total timeout of a librdkafka call that can be resumed, and so waits in slices of SLICE_MS. */
+#define WAIT_MS        15000u
+#define CALL_MS        5000 /* the timeout of the other librdkafka calls */
 #define ABORT_MS       1000
 #define TRANSACTION_MS 500u /* how long a transaction collects deliveries during catch-up */
 #define CAREFUL_MS     30000u
@@ -123,7 +124,8 @@ static uint32_t producer_group(const struct td_kafka_producer *producer,
 	return position->count - first < GROUP_SHARDS ? position->count - first : GROUP_SHARDS;
 }
 
-/* Returns a new list with only the topic's partition 0, whose offset carries the position. */
+/* Returns a new list with only the topic's partition 0. The feed position is stored in the metadata
+ * of the Kafka offset that is committed for that partition. */
 static rd_kafka_topic_partition_list_t *producer_offsets_new(
 	const struct td_kafka_producer *producer)
 {
@@ -132,7 +134,8 @@ static rd_kafka_topic_partition_list_t *producer_offsets_new(
 	return list;
 }
 
-/* Sets `out` to the malloc'd text that the group has committed last, or to "" if Kafka has none. */
+/* Sets `out` to the outlet's position as Kafka has it: the metadata of the offset that the consumer
+ * group committed last, or "" if there is none. The text is malloc'd. */
 static rt_err producer_read_group(struct td_kafka_producer *producer,
 	const struct td_secrets *secrets, const char *group, char **out, struct rt_errinfo *info)
 {
@@ -286,7 +289,8 @@ static void producer_discard_pending_offsets(
 	if (!producer->cancelled &&
 		producer_check(producer, "", td_kafka.begin_transaction(producer->client), NULL) ==
 			RT_OK) {
-		producer->began_ms = rt_clock_now_ms(); /* producer_disconnect will abort it. */
+		/* Makes producer_disconnect abort the transaction. */
+		producer->began_ms = rt_clock_now_ms();
 		(void)producer_store_position(producer, job, NULL);
 	}
 }
@@ -401,9 +405,9 @@ static rt_err producer_publish(
 			   now_ms < producer->began_ms + TRANSACTION_MS &&
 			   now_ms >= producer->careful_until_ms;
 	const bool commits = producer->began_ms != 0 && !job->provisional;
-	/* Stores the position before the records. While the broker is still ending the previous
-	 * transaction, librdkafka retries an offset after retry.backoff.ms, but a record only after
-	 * 20 ms. */
+	/* Add the position to the transaction before the records, which is faster. While the broker
+	 * is still ending the previous transaction, librdkafka retries an offset after
+	 * retry.backoff.ms, but a record only after 20 ms. */
 	if (commits) {
 		RT_TRY(producer_store_position(producer, job, info));
 	}

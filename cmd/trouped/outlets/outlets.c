@@ -40,7 +40,8 @@ struct td_outlet {
 	uint32_t calls;    /* the number of calls in flight */
 	uint64_t retry_ms; /* no call starts before this time */
 
-	Troupe__Consumers__Work *work; /* holds the running job's delivery; NULL if idle */
+	/* the Work message with the events that `job` is publishing; NULL if idle */
+	Troupe__Consumers__Work *work;
 	struct td_sink_job job;
 	uint64_t described_ms;
 
@@ -118,8 +119,9 @@ static void outlet_drop_report(struct td_outlet *outlet)
 	outlet->report = (struct rt_bytes){0};
 }
 
-/* Handles the response to a Report of a delivery's result. Keeps the pending report if it has
- * changed, since the next delivery may finish while a Report is in flight. */
+/* Handles the response to a Report call, which carried a delivery's result. Keeps outlet->report if
+ * a newer report has replaced the one sent, since the next delivery may finish while a Report is in
+ * flight. */
 static void outlet_on_reported(void *arg, const struct pr_answer *answer)
 {
 	struct td_outlet *outlet = arg;

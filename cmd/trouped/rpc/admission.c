@@ -148,8 +148,9 @@ static void admission_reject_overflow(const struct td_incoming *request)
 	}
 }
 
-/* Charges the message to its token's fair share, but only while the node is over half full, so that
- * normal load avoids the counters. Returns false if the token has used up its share. */
+/* Counts the message's calls and bytes against its token's fair share of the node's capacity. Does
+ * so only while over half of that capacity is in use, so that normal load does not pay for the
+ * counting. Returns false if the token has used up its share. */
 static bool admission_take_share(struct td_message *message, uint32_t calls, uint64_t bytes)
 {
 	uint32_t half = message->server->options.calls_max / 2;

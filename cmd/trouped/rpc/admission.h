@@ -25,7 +25,7 @@ struct td_message {
 	struct rt_post post;
 	uint32_t size, count;
 	uint64_t received_ns;
-	bool polls; /* True if the message is counted in server->polls. */
+	bool polls; /* True if the message is a long poll, and counted in server->polls. */
 	/* True if the message's calls and bytes are counted in its token's fair share. */
 	bool shared;
 	struct rt_bytes token; /* points into the body */
@@ -68,7 +68,8 @@ bool td_admission_reject_excess(const struct td_incoming *request, struct td_mes
 /* Returns true, and sets BUSY as the call's response, if the limit on long polls is reached.
  * Otherwise counts the message as a long poll and sets message->polls. */
 bool td_admission_reject_poll(struct td_message *message, struct ac_call *call);
-/* Releases the parts of the token's fair share that the message holds (`shared` and `polls`). */
+/* Stops counting the message against its token's fair shares of messages (`shared`) and of long
+ * polls (`polls`). */
 void td_admission_release_shares(const struct td_message *message);
 /* Counts a connection against the first token that it presents. Returns false if that token has
  * used up its share of connections. */

@@ -255,7 +255,8 @@ static void connection_receive(struct td_net_conn *conn)
 		(void)rpc_connection_flush(conn);
 		td_net_conn_close(conn);
 	} else if (requests > 0 && td_net_conn_may_move(conn)) {
-		/* Sends the responses so far before the move, so that they are not delayed. */
+		/* Send the buffered responses first, so that moving the connection to another
+		 * thread does not delay them. */
 		(void)rpc_connection_flush(conn);
 		td_net_conn_move(conn);
 	} else {
@@ -345,8 +346,8 @@ static void connection_closed(struct td_net_conn *conn)
 	connection_free_if_unused(&connection->peer);
 }
 
-/* Sends the buffered responses of a connection over the limit. Each of its calls has already got
- * BUSY. */
+/* Sends the buffered responses of a connection that is rejected for exceeding the connection limit.
+ * Each of its calls has already got the response BUSY. */
 static void connection_reject(struct td_net_conn *conn)
 {
 	(void)rpc_connection_flush(conn);

@@ -52,7 +52,8 @@ static size_t dispatch_answers_size(struct td_message *message)
 		size_t one = pr_answer_size(&call->out);
 		if (size > 0 && size + one > ANSWERS_MAX &&
 			call->in.kind != TROUPE__KIND__KIND_COMMAND) {
-			/* Only reads are failed, because they can safely be sent again. */
+			/* Over the size limit, fail only reads: they can safely be sent again,
+			 * unlike commands. */
 			ac_call_clear(call);
 			call->out = (struct pr_answer){.call_id = call->in.call_id,
 				.code = TROUPE__CODE__CODE_TOO_LARGE,
@@ -364,7 +365,8 @@ static void dispatch_authenticate(
 	enum td_auth_result found = td_auth_identify(
 		auth, &peer->auth_state, message->token, waited, &message->caller, &refusal);
 	if (found == TD_AUTH_OK && !td_admission_own_connection(peer, &message->caller)) {
-		/* The connection stays unauthenticated, so a new connection may evict it. */
+		/* The token has too many connections. This one stays unauthenticated, so a new
+		 * connection may evict it. */
 		td_admission_reject_calls(request, TROUPE__CODE__CODE_BUSY, TD_RETRY_LATER_MS,
 			TD_SHARE_EXCEEDED, td_caller_name(&message->caller), "connections");
 	} else if (found == TD_AUTH_OK) {

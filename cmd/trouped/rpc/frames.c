@@ -9,7 +9,8 @@
 #define LENGTH_BYTES 8u
 #define HOP_BYTES    4u
 #define IPC_MESSAGE  1u
-#define LAST_HOP     0x80u /* the bit in a hop's first byte that identifies the request id */
+/* Set in the first byte of the last 4-byte word (hop) of nng's routing header, the request id. */
+#define LAST_HOP     0x80u
 
 static struct rt_bytes frames_take(struct rt_bytes *input, size_t most)
 {

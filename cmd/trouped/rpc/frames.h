@@ -26,7 +26,8 @@ struct td_reply_route {
 	union {
 		/* One 32-bit id for each nng device (proxy) on the way, then the request id. */
 		uint8_t hops[4 * TD_HOPS_MAX];
-		/* For WebSocket: the nng context that holds the route (websocket.c). */
+		/* For WebSocket: the nng context, which remembers where to send the response
+		 * (websocket.c). */
 		void *exchange;
 	};
 	uint8_t size; /* bytes used in hops */

@@ -83,9 +83,10 @@ struct td_rpc_loop {
 struct td_rpc_server {
 	struct td_net net;
 	_Alignas(RT_CACHELINE) struct td_rpc_server_options options;
-	char *urls[TD_URLS_MAX];      /* the URLs that clients connect to */
-	struct td_counters *counters; /* the local socket's server shares the main server's */
-	struct td_ws *ws;             /* NULL without a ws:// URL */
+	char *urls[TD_URLS_MAX]; /* the URLs that clients connect to */
+	/* the server on the local socket uses the same counters as the main RPC server */
+	struct td_counters *counters;
+	struct td_ws *ws; /* NULL without a ws:// URL */
 
 	uint64_t last_id;   /* the id of the newest peer */
 	uint64_t warned_ms; /* when the connection limit was last logged */

@@ -47,7 +47,8 @@ static void status_names_copy(struct rt_bytes json, struct pr_buffer *out)
 		for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
 			usual = rt_bytes_is(key, names[i].old) ? names[i].usual : usual;
 		}
-		/* The keys within "releases" are the names of users' types, so it is skipped. */
+		/* Copy "releases" unchanged: its keys are users' type names, which must not be
+		 * renamed. */
 		if (usual == NULL && !rt_bytes_is(key, PR_FIELD(releases))) {
 			continue;
 		}

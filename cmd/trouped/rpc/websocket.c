@@ -106,7 +106,7 @@ static void ws_cut_off(struct td_ws *ws, nng_pipe pipe)
 	}
 }
 
-/* Returns NULL if every client but `favoured` is authenticated. */
+/* Returns the oldest unauthenticated client other than `favoured`, or NULL if there is none. */
 static struct ws_client *ws_oldest_unauthenticated(
 	struct td_ws *ws, const struct td_net_conn *favoured, bool only_admitted)
 {
@@ -273,7 +273,8 @@ static void ws_on_completion(struct rt_thread *thread, struct rt_post *post)
 	}
 }
 
-/* The pause_reads of a WebSocket client does nothing, because nng cannot pause one client. */
+/* Implements td_peer_ops.pause_reads for a WebSocket client. It does nothing, because nng cannot
+ * pause a single client. */
 static void ws_read_on(struct td_peer *peer, uint32_t ms)
 {
 	(void)peer, (void)ms;

@@ -7,7 +7,8 @@
 #include "proto/position.h"
 #include "runtime/base/assert.h"
 
-/* The state of the binary search, which request->keep holds between the handler's steps. */
+/* The state of the binary search for a time. It is stored in request->keep, because the handler
+ * returns after starting each read, and is called again with the result. */
 struct seek {
 	/* Events at offsets up to `low` are too early; events after `high` are late enough. */
 	uint64_t low, high;

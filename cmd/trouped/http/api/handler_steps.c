@@ -17,8 +17,9 @@ bool td_v1_fetch_types(struct td_request *request, const char *type)
 		request->in.step -= request->call.in.kind == TROUPE__KIND__KIND_TYPES ? 1 : 0;
 		return false;
 	}
-	/* A node that is still joining may list the types that it knows without a refresh. A single
-	 * type still needs the call, because such a node cannot tell that a type does not exist. */
+	/* A node that is still joining may list the types that it knows, without the TYPES call
+	 * that refreshes them. A request for a single type still needs that call, because such a
+	 * node cannot tell that a type does not exist. */
 	if (type == NULL ||
 		(type[0] == '\0' && node != NULL && sh_node_unavailable(node, why, sizeof(why)))) {
 		return false;

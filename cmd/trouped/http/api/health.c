@@ -216,7 +216,7 @@ static void health_evaluate(struct td_request *request, bool writes, bool views)
 		json_object_get(status, PR_FIELD(threads)) == NULL) {
 		health_unavailable(request, "a shard thread is not responding");
 	} else if (health_fail_leaderless(request, status) || health_fail_sick(request, status)) {
-		/* The 503 is set, so the remaining checks are skipped. */
+		/* One of these two checks has responded with 503, so skip the others. */
 	} else if (views && options->caught_up != NULL && !options->caught_up(options->views.arg)) {
 		health_unavailable(request, "the views have not caught up");
 	} else if (!(writes && (health_fail_disk_full(request, status) ||
@@ -259,7 +259,7 @@ void td_health_ready(struct td_request *request)
 		*cached = (struct td_ready_cache){
 			td_http_loop_of(request->conn)->now_ms, request->http.status == 200};
 	} else if (health_fail_not_open(request) || health_respond_cached(request, cached)) {
-		/* One of those two functions has set the response. */
+		/* health_fail_not_open or health_respond_cached has set the response. */
 	} else if (!td_auth_ready(server->options.auth)) {
 		health_unavailable(request, "this node has not loaded the cluster's tokens yet");
 		/* Show this reason to every caller, because no token can be checked yet. */

@@ -36,7 +36,8 @@ struct typed {
 	const struct ac_type *type; /* the aggregate type that is being written */
 	const char *source;         /* see openapi_type_source */
 	json_t *paths, *schemas;
-	json_t *references; /* each struct form's $ref, keyed by its descriptor's address */
+	/* the $ref of each protobuf message's schema, keyed by its descriptor's address */
+	json_t *references;
 	json_t *taken;      /* schema names in use, normalized as client generators compare them */
 	struct form *empty; /* schemas yet to be filled; a list, since messages may be recursive */
 	size_t count, cap;

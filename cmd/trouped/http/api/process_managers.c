@@ -81,8 +81,8 @@ void td_processes_action(struct td_request *request)
 	const struct troupe_http_answer *answer = &request->in.answer;
 	const char *name = request->in.path[0];
 	const char *verb = td_v1_operation(request);
-	/* A caller that may not send Skip (it needs the same permission as Continue) gets no check
-	 * of the name, so that authorization rejects its command. */
+	/* Check that the name exists only if the caller may send Skip, which needs the same
+	 * permission as Continue. Other callers' commands go on, for authorization to reject. */
 	bool looks =
 		strcmp(verb, "skip") == 0 && td_http_auth_may(request, TROUPE__KIND__KIND_COMMAND,
 						     AC_CONSUMERS_TYPE, name, "Continue");

@@ -57,8 +57,9 @@ static void projections_api_respond(struct td_request *request, int status, json
 	json_decref(body);
 }
 
-/* Returns the summary of a projection. A view commits its rows and its position in one transaction,
- * while a read model follows the feed. A shard's log has no gaps, so "gapsFilled" is always 0. */
+/* Returns the summary of a projection. Its "strategy" is "transactional" for a view, which commits
+ * its rows and its position together, and "feed" for a read model. A shard's log has no gaps, so
+ * "gapsFilled" is always 0. */
 static json_t *model_of(const json_t *projection)
 {
 	bool view = json_object_get(projection, PR_FIELD(generation)) != NULL;
@@ -156,8 +157,9 @@ void td_projections_rebuild_all(struct td_request *request)
 			.payload = request->http.payload,
 			.json = true};
 		if (!td_auth_may(request->server->options.auth, &request->identity.caller, &in)) {
-			/* Leave this forbidden call as the handler's next one: authorization then
-			 * rejects the request before any rebuild starts. */
+			/* The caller may not make this rebuild call. Leave it prepared as the
+			 * handler's next call, so that authorization rejects the whole request
+			 * before any rebuild starts. */
 			return;
 		}
 		ac_exchange_begin(&request->http);
@@ -173,7 +175,8 @@ void td_projections_rebuild_all(struct td_request *request)
 }
 
 /* ---- verbs whose result is returned unchanged ---- */
-/* Responds with the result of the last call. Returns false in step 0, before the first call. */
+/* Responds with the result of the call that this handler made in its previous step, and returns
+ * true. Returns false in step 0, when no call has been made yet. */
 static bool projections_api_pass_answer(struct td_request *request)
 {
 	json_t *answer = request->in.step == 0 ? NULL : projections_api_take_answer(request);
@@ -226,7 +229,8 @@ void td_projections_reset(struct td_request *request)
 	}
 }
 
-/* Parses "all" or SHARD:OFFSET:INDEX into the arguments of a verb. Returns NULL for other text. */
+/* Parses "all" or an event's SHARD:OFFSET:INDEX into the JSON arguments of an operation on a
+ * projection. Returns NULL for other text. */
 static json_t *projections_api_read_event(const char *text)
 {
 	static const char *const names[] = {"shard", "offset", "index"};
