@@ -19,8 +19,8 @@
 #define PR_BOOKMARK_MARKS 16u
 
 struct pr_mark {
-	/* The time by which all events up to `position` were sent, counting only time in which a
-	 * sender ran. */
+	/* The time by which all events up to `position` were sent, on a clock that stands still
+	 * while no sender is running. */
 	uint64_t time_ms;
 	char *position;
 };
@@ -32,8 +32,9 @@ struct pr_bookmark {
 	uint32_t count;
 };
 
-/* Loads the state file if it exists; `path` may be NULL. The time since the file's newest position
- * is not counted, because no sender was running to announce anything. */
+/* Loads the state file if it exists; `path` may be NULL. Shifts the times of the loaded positions
+ * so that the newest is at now_ms. The downtime thus does not age them, since no sender was running
+ * to announce their entities. */
 RT_NODISCARD rt_err pr_bookmark_open(struct pr_bookmark *b, const char *path, uint64_t window_ms,
 	uint64_t now_ms, struct rt_errinfo *info);
 void pr_bookmark_close(struct pr_bookmark *b);

@@ -1,9 +1,9 @@
 /*
  * cursor.h - a queue sender's position in the feed.
  *
- * After a restart the sender first replays what it sent in its last seconds, only to note which
- * entities were active. It then resumes where it had stopped. The only I/O is the state file
- * (bookmark.h).
+ * After a restart the sender first rereads the events that it sent in its last seconds. It does not
+ * resend them, but notes their entities in order to announce their heads. It then resumes where it
+ * had stopped. The only I/O is the state file (bookmark.h).
  *
  * Threads: one owning thread.
  */
@@ -28,8 +28,9 @@ struct pr_cursor {
 	uint64_t unsaved_events, saved_ms;
 };
 
-/* Starts at the state file's position, or else at `from`. window_ms is how far back the replay
- * goes. Errors are those of pr_bookmark_open and pr_bookmark_put. */
+/* Starts at the state file's position, or else at `from`. After a restart, the sender first rereads
+ * what it sent in its last window_ms, to learn which entities were active. Errors are those of
+ * pr_bookmark_open and pr_bookmark_put. */
 RT_NODISCARD rt_err pr_cursor_open(struct pr_cursor *c, const char *state, const char *from,
 	uint64_t window_ms, uint64_t wall_ms, struct rt_errinfo *info);
 void pr_cursor_close(struct pr_cursor *c);

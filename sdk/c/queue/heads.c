@@ -146,8 +146,9 @@ void pr_heads_again(struct pr_heads *h)
 	move_all(&h->quiet, &h->again);
 }
 
-/* Returns an entity whose latest sequence number is due to be announced, or NULL. *next becomes its
- * next stage, which counts the announcements made in the current schedule. */
+/* Returns an entity whose latest sequence number is due to be announced, or NULL. Sets *next to the
+ * stage that the entity then enters: the number of announcements made since its schedule of repeats
+ * began. */
 static struct pr_headed *next_due(struct pr_heads *h, uint64_t now_ms, uint32_t *next)
 {
 	*next = 0;

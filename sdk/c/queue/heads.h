@@ -21,7 +21,8 @@
 #include "sdk/c/queue/delivery.h"
 
 #define PR_HEADS_STAGES    4u
-/* The intervals from an entity's last event to its last announcement: 1 + 2 + 4 + 8. */
+/* The time from an entity's last event to the last announcement of its head, in units of
+ * interval_ms. The four announcements come after delays of 1, 2, 4 and 8 intervals. */
 #define PR_HEADS_INTERVALS 15u
 
 struct pr_headed;
@@ -36,11 +37,12 @@ struct pr_heads {
 	uint64_t slot_mask;
 	uint32_t count, entities_max;
 	uint64_t interval_ms;
-	/* The entities that await their first, second, ... announcement, each list sorted by due
-	 * time. */
+	/* stages[i] lists the entities whose head (latest sequence number) is waiting to be
+	 * announced for the (i + 1)th time, sorted by due time. */
 	struct pr_headed_list stages[PR_HEADS_STAGES];
 	struct pr_headed_list again; /* entities to announce at once, after a reconnect */
-	struct pr_headed_list quiet; /* entities with no announcements left */
+	/* entities whose head has been announced as often as scheduled */
+	struct pr_headed_list quiet;
 };
 
 void pr_heads_init(struct pr_heads *h, uint32_t entities_max, uint32_t interval_ms);

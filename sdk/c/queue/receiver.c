@@ -28,7 +28,8 @@
 #define FETCHES_MAX      64u
 #define RECONNECT_MS     20
 #define RECONNECT_MAX_MS 500
-/* The pause before connections are closed; not a multiple of the senders' announcement interval. */
+/* How long to wait for the connections to become idle before closing them (see let_rest). It is not
+ * a multiple of the interval at which senders announce heads. */
 #define REST_MS          130
 
 struct troupe_queue {

@@ -26,8 +26,9 @@
 #include "sdk/c/queue/heads.h"
 #include "sdk/c/queue/push.h"
 
-#define MESSAGE_SOFT ((size_t)256 * 1024) /* no event is added to a message of this size */
-#define WAIT_MS      10000u               /* how long a long poll waits */
+/* once a message has reached this size, no further event is added */
+#define MESSAGE_SOFT ((size_t)256 * 1024)
+#define WAIT_MS      10000u /* how long a long poll waits */
 #define READ_MS      20000u
 #define DRAIN_MS     250u
 #define ENTITIES     65536u /* maximum entities whose heads are tracked */
@@ -40,7 +41,7 @@ struct news {
 	bool connected; /* a receiver has newly connected */
 	bool answered;
 	int code;
-	uint8_t *answer; /* the page, or the text of an error */
+	uint8_t *answer; /* the page of events that the node returned, or the text of an error */
 	size_t size;
 };
 
@@ -222,8 +223,8 @@ static size_t sender_put_request(const struct pr_sender *s, uint8_t *at)
 	at = pr_bytes_put(at, 2, rt_bytes_str(s->type));
 	at = pr_bytes_put(at, 3, rt_bytes_str(s->tag));
 	at = pr_number_put(at, 4, s->page);
-	/* A read from "end" must not wait. The sender needs the actual position before any event
-	 * arrives, because a restart resumes there. */
+	/* A read from "end" must not long-poll. The sender needs the offsets that "end" stands for
+	 * before any event arrives, because after a restart it resumes from them. */
 	bool wait = !s->cursor.replays && strcmp(s->cursor.position, "end") != 0;
 	at = pr_number_put(at, 5, wait ? WAIT_MS : 0);
 	/* Ask for positions with history marks (proto/position.h), because the saved position may

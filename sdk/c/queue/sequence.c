@@ -1,6 +1,6 @@
 /*
- * sequence.c - tracks each entity's sequence number, stashes early events, and queues gaps for
- * fetching.
+ * sequence.c - tracks each entity's sequence number, buffers events that arrive before their
+ * predecessors, and queues the missing ranges for fetching.
  */
 #include "sdk/c/queue/sequence.h"
 
@@ -205,7 +205,9 @@ static void sequence_stash(
 		item = malloc(size);
 	}
 	if (item == NULL) {
-		s->counts.overflows++; /* e->head covers the event, so it is fetched later */
+		/* The event is dropped. e->head, the entity's highest known sequence number,
+		 * includes it, so it is fetched later. */
+		s->counts.overflows++;
 		return;
 	}
 	*item = (struct pr_stashed){.next = *link, .seq = seq, .size = body.size};
@@ -256,7 +258,8 @@ void pr_sequence_head(struct pr_sequence *s, struct pr_entity *e, uint64_t seq, 
 struct pr_stashed *pr_sequence_unstash(struct pr_sequence *s, struct pr_entity *e)
 {
 	while (e->stash != NULL && e->stash->seq <= e->current) {
-		free(stash_pop(s, e)); /* another copy of this event arrived meanwhile */
+		/* a second copy of this event has been delivered meanwhile */
+		free(stash_pop(s, e));
 		s->counts.duplicates++;
 	}
 	struct pr_stashed *item = NULL;

@@ -68,10 +68,11 @@ struct pr_entity {
 struct pr_sequence_counts {
 	uint64_t duplicates;
 	uint64_t gaps, tails; /* losses revealed by an event (gaps) or by a head (tails) */
-	uint64_t overflows;   /* events that did not fit into the stash */
-	uint64_t stash_peak;  /* bytes */
-	uint64_t evicted;     /* entities */
-	uint64_t given_up;    /* gaps abandoned because the node returned no events */
+	/* events that did not fit into the stash, the buffer for events that arrive after a gap */
+	uint64_t overflows;
+	uint64_t stash_peak; /* bytes */
+	uint64_t evicted;    /* entities */
+	uint64_t given_up;   /* gaps abandoned because the node returned no events */
 };
 
 struct pr_sequence {
@@ -89,8 +90,8 @@ struct pr_sequence {
 bool pr_sequence_init(struct pr_sequence *s, uint32_t entities_max, size_t stash_bytes_max);
 void pr_sequence_done(struct pr_sequence *s);
 
-/* Returns the entity, or NULL if it is not tracked. The caller then asks the consumer for its
- * sequence number, and adds it. */
+/* Returns the entity, or NULL if it is not tracked. After NULL, the caller asks the consumer up to
+ * which sequence number it has the entity's events, and calls pr_sequence_add. */
 struct pr_entity *pr_sequence_find(struct pr_sequence *s, struct rt_bytes type, struct rt_bytes id);
 /* Adds an entity that is not tracked yet. Returns NULL if out of memory, or if the table is full of
  * entities with gaps. */
@@ -99,10 +100,11 @@ struct pr_entity *pr_sequence_add(
 /* Sets the entity's sequence number to what the consumer reports, and queues any gap for
  * fetching. */
 void pr_sequence_set(struct pr_sequence *s, struct pr_entity *e, uint64_t current);
-/* Evicts entities that have no gap and were last used before before_ms. */
+/* Evicts the entities that have no missing events to fetch, and were last used before before_ms. */
 void pr_sequence_expire(struct pr_sequence *s, uint64_t before_ms);
 
-/* Classifies an incoming event. With PR_NEXT, `current` has advanced. A stashed body is copied. */
+/* Classifies an incoming event by its sequence number. If the result is PR_NEXT, e->current has
+ * advanced to `seq`. If the event is early and kept for later, `body` is copied. */
 enum pr_verdict pr_sequence_event(struct pr_sequence *s, struct pr_entity *e, uint64_t seq,
 	struct rt_bytes body, uint64_t now_ms);
 void pr_sequence_head(struct pr_sequence *s, struct pr_entity *e, uint64_t seq, uint64_t now_ms);

@@ -355,7 +355,8 @@ static struct entity_ask entity_ask_of(struct troupe_test *test, const struct tk
 	return ask;
 }
 
-/* Applies the decision in the test's `out`: its events, timers, effects and deletion. */
+/* Applies to the entity the decision that test->out holds: its events, timers, effects and
+ * deletion. */
 static void entity_apply(const struct entity_ask *ask)
 {
 	struct tk_entity *entity = ask->entity;

@@ -15,7 +15,8 @@ struct tk_processes {
 	size_t event, process; /* indexes of the next log event and process manager to run */
 	bool is_open;
 	struct ac_jobs jobs[RUNS];
-	/* One for each of the two times that an event is handled; NULL if no command was sent. */
+	/* Each event is handled twice, as after a crash. This is the job of each of the two runs;
+	 * NULL if it sent no command. */
 	struct ac_job *job[RUNS];
 };
 

@@ -8,7 +8,9 @@
 #include "proto/troupe.pb-c.h"
 #include "sdk/c/testkit/test.h"
 
-#define STEPS_MAX 256u /* the HTTP server has one byte for the step in a command id */
+/* most steps of a route's handler: the HTTP server puts the step's number into one byte of the
+ * command id */
+#define STEPS_MAX 256u
 
 struct tk_routes {
 	struct td_router *router;

@@ -9,8 +9,10 @@
 #include "runtime/base/hash.h"
 #include "sdk/c/testkit/test.h"
 
-#define STEPS_CHECKED 100u /* an entity's first steps are all checked, whatever its size */
-#define STEP_BYTES    256u /* later, a state is checked every (its size / STEP_BYTES) steps */
+/* An entity's state is checked after each of its first 100 steps, however large the state is. */
+#define STEPS_CHECKED 100u
+/* after those steps, a state is checked once every (its size / STEP_BYTES) steps */
+#define STEP_BYTES    256u
 
 struct tk_state {
 	size_t bytes; /* bytes from troupe_alloc; must be the first member */

@@ -40,7 +40,8 @@ struct tk_entity {
 	struct tk_state *state;
 	const ProtobufCMessage *origin; /* the snapshot that the entity started from, or NULL */
 	size_t first, end; /* the range of the test's log that holds the entity's events */
-	/* For tk_state_is_due: the steps so far, and the state size that they allow checking. */
+	/* For tk_state_is_due: the number of test steps so far, and the size of the largest state
+	 * that may be checked now. That size grows with each step, and a check resets it. */
 	size_t steps, credit_bytes;
 	struct tk_plans timers, effects; /* pending, oldest first */
 	/* This entity's outcome of the last step that advanced the time or sent commands
@@ -60,13 +61,14 @@ struct tk_call {
 	struct rt_bytes payload;
 	const char *command_id; /* NULL to use the test's command id */
 	bool is_query;
-	/* If true, and the command has a reply type but sets no reply, the result is a message of
-	 * default values. */
+	/* If true, a command that declares a reply type but sets no reply returns a message of that
+	 * type in which every field has its default value. */
 	bool wants_defaults;
 	/* True to accept a command that troupe_never_alone allows only within a transaction. */
 	bool may_be_alone;
-	bool is_trial;        /* the command is decided, but does not take effect */
-	const char *together; /* as in struct ac_projection_event */
+	bool is_trial; /* the command is decided, but does not take effect */
+	/* the id of the command's transaction in hex; "" or NULL if it is sent alone */
+	const char *together;
 	uint32_t together_events;
 };
 
@@ -97,11 +99,11 @@ struct troupe_test {
 
 	/* The following fields describe the last `when` step. */
 	bool has_run;
-	/* True if each entity has its own outcome, because the step advanced the time or sent
-	 * commands together. */
+	/* True if each entity has its own outcome, because the step advanced the time or sent the
+	 * commands of a transaction (troupe_when_together). */
 	bool is_per_entity;
 	int refused_part; /* the part that refused troupe_when_together, or -1 */
-	size_t before;    /* log_count before the step */
+	size_t before;    /* the test's log_count before the last `when` step */
 	struct troupe_http_answer answer;
 
 	struct tk_processes *processes; /* NULL until first used */
