@@ -19,7 +19,8 @@
  * begins at 64 files. */
 #define FILES_URGENT     60u
 #define PACE_ROWS        512u
-#define PACE_WORK_MAX_NS 2000000u /* A longer time between two calls was idle time, not work. */
+/* The most time between two throttling sleeps that counts as work. Any more was idle time. */
+#define PACE_WORK_MAX_NS 2000000u
 
 void ps_background_enter(void)
 {

@@ -22,7 +22,9 @@
 #define TIMERS_CACHE     (2u << 20)
 #define FILES_MAX        65536u
 #define MANIFEST_LEAST   (256u << 10)
-#define MANIFEST_OF_FILE 1024u /* MANIFEST bytes per table file; about five times its entry */
+/* How much the MANIFEST's size limit allows for each table file: about five times the size of the
+ * file's entry. */
+#define MANIFEST_OF_FILE 1024u
 
 static const char *const family_names[PS_FAMILIES] = {
 	"default", "log", "index", "dedupe", "tags", "snapshots", "meta"};
@@ -252,7 +254,7 @@ rt_err ps_db_writable(struct ps_store *store, struct rt_errinfo *info)
 
 rt_err ps_db_check_background(struct ps_store *store, struct rt_errinfo *info)
 {
-	/* RocksDB rejects all writes after such a failure, even of an empty batch. */
+	/* After a failed flush or compaction RocksDB rejects all writes, even an empty batch. */
 	rocksdb_writebatch_t *batch = rocksdb_writebatch_create();
 	char *message = NULL;
 	rocksdb_write(store->rocks.db, store->rocks.no_wal, batch, &message);

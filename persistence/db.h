@@ -74,8 +74,9 @@ struct ps_shard {
 	struct ps_sweep_state sweep;
 };
 
-/* The field `staged` has the offset in its low 48 bits, and the low 16 bits of `wipes_done` above
- * them, so that an offset from before a wipe is not applied to the new log. */
+/* The field `staged` has the offset of the last staged record in its low 48 bits. Above them are
+ * the low 16 bits of the shard's count of wipes (`wipes_done`), so that an offset from before a
+ * wipe is not mistaken for one in the new log. */
 #define PS_STAGED_BITS 48u
 static inline void ps_shard_stage(struct ps_shard *shard, uint64_t offset)
 {
@@ -115,9 +116,11 @@ struct ps_writing {
 
 /* The state of checkpointing, which keeps the journal short: see checkpoint.h. */
 struct ps_checkpoint_state {
-	uint64_t most;          /* journal bytes per checkpoint if disk space is ample */
-	_Atomic uint64_t bytes; /* bytes of one checkpoint, given the free disk space */
-	_Atomic uint64_t fresh; /* bytes appended since the last completed checkpoint began */
+	uint64_t most; /* journal bytes per checkpoint if disk space is ample */
+	/* journal bytes per checkpoint: `most`, or less if disk space is short */
+	_Atomic uint64_t bytes;
+	/* bytes appended to the journal since the last completed checkpoint began */
+	_Atomic uint64_t fresh;
 	/* True while a checkpoint waits for disk space. The writer then does not wait for it. */
 	_Atomic bool waits;
 	_Atomic bool asked;        /* true if the checkpointer has work to do */
@@ -159,21 +162,25 @@ struct ps_store {
 	char id[33];
 	uint32_t shards_expected; /* from the options; used until shard_count has been read */
 	uint32_t shard_count;
-	uint32_t log_count;         /* shard_count + 1 */
-	uint64_t free_low;          /* free_space_low_bytes of the options */
-	uint64_t slow_read_ns;      /* a slower read of a record counts as a disk read */
+	uint32_t log_count; /* shard_count + 1 */
+	uint64_t free_low;  /* free_space_low_bytes of the options */
+	/* a record read that takes longer is assumed to have missed the caches and gone to disk */
+	uint64_t slow_read_ns;
 	struct ps_shard *shards;    /* has log_count entries */
 	struct ps_journal *journal; /* NULL if a legacy store is opened read-only */
 	/* If true, RocksDB opens despite unreadable table files, and never compacts by itself. */
 	bool is_lenient;
-	bool was_rebuilt;    /* this open dropped indexes, to rebuild them from the logs */
-	_Atomic bool loaded; /* true once RocksDB's threads may read `shards` */
+	bool was_rebuilt; /* this open dropped indexes, to rebuild them from the logs */
+	/* True once the open has filled in `shards`. RocksDB's compaction threads may start
+	 * earlier, and must not read `shards` until then. */
+	_Atomic bool loaded;
 
 	struct ps_writing writing;
 	struct ps_checkpoint_state checkpoint;
 	struct ps_meta meta;
-	/* RocksDB as packaged runs the reads of one MultiGet one after the other. Without this
-	 * pool, loading a cold entity would cost one disk latency for each record. */
+	/* Threads that read records in parallel. The packaged build of RocksDB runs the reads of
+	 * one MultiGet one after the other, so without this pool, loading an uncached entity would
+	 * cost one disk latency for each record. */
 	struct ps_pool read_pool;
 	struct ps_pool checkpoint_pool, index_pool;
 
@@ -257,7 +264,9 @@ struct ps_iter {
 };
 struct ps_range {
 	struct rt_bytes lower, upper;
-	bool total;       /* true if the range spans more than one key prefix */
+	/* true if the range spans more than one key prefix, and so needs RocksDB's total-order
+	 * seek */
+	bool total;
 	size_t readahead; /* in bytes; 0 uses RocksDB's adaptive readahead and fills the cache */
 };
 void ps_iter_init(struct ps_iter *iter, struct ps_store *store, enum ps_family family,
@@ -286,7 +295,8 @@ rt_err ps_iter_done(struct ps_iter *iter, struct rt_errinfo *info, const char *w
 /* Deletes one shard's rows in [low, high). Iterators honour only range deletions made this way. */
 rt_err ps_iter_delete_range(struct ps_store *store, enum ps_family family, struct rt_bytes low,
 	struct rt_bytes high, struct rt_errinfo *info);
-/* Finds the range deletions that earlier processes have left. Call it once `shards` exists. */
+/* Finds the RocksDB range deletions that remain from earlier runs of the node. Call it once
+ * store->shards is allocated. */
 void ps_iter_find_deletions(struct ps_store *store);
 
 /* The result of ps_dedupe_find: a malloc'd copy of the entity's newest record with the given

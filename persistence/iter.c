@@ -11,7 +11,8 @@
 #include "persistence/db.h"
 #include "runtime/base/assert.h"
 
-#define LAST_LEVEL 6 /* files at this level have no rows that a range deletion covers */
+/* RocksDB's bottom level, whose files hold no rows that a range deletion covers */
+#define LAST_LEVEL 6
 
 typedef void iter_step_fn(rocksdb_iterator_t *it);
 
@@ -20,7 +21,8 @@ typedef void iter_step_fn(rocksdb_iterator_t *it);
 static bool iter_level_has_deletions(const struct ps_store *store, int family, int level)
 {
 	char name[64];
-	if (store->is_lenient) { /* RocksDB may abort if it reads a truncated file. */
+	/* Assume deletions without asking RocksDB, which may abort on a truncated file. */
+	if (store->is_lenient) {
 		return true;
 	}
 	snprintf(name, sizeof(name), "rocksdb.aggregated-table-properties-at-level%d", level);

@@ -29,8 +29,8 @@ void ps_meta_put(struct ps_store *store, const struct ps_meta_row *row);
 /* Adds the rows that were put since the previous call to a write batch. */
 void ps_meta_take_new(struct ps_store *store, rocksdb_writebatch_t *batch);
 
-/* The keys of this module's own meta rows start with a NUL. The rows below hold one number for each
- * shard. */
+/* The metadata rows that the store keeps for itself have keys that start with a NUL. Each name
+ * below has one row per shard, which holds a number. */
 #define PS_META_FLOOR "\0floor" /* the first offset of the shard's log */
 #define PS_META_WIPE  "\0wipe " /* an unfinished wipe; see legacy_format.h */
 /* size of a key that ps_meta_key builds from such a name and a shard */

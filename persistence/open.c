@@ -89,8 +89,9 @@ static void store_free(struct ps_store *store)
 
 /* ---- a new store: created in db.new, and then renamed atomically ---- */
 
-/* Durably writes the row with the store's format. During open, all other new meta rows are written
- * too. After open they wait for a checkpoint, as they may be ahead of the journal's last sync. */
+/* Durably writes the meta row that holds the store's format version. While the store is being
+ * opened, all other new meta rows are written too. Later, those rows wait for a checkpoint, because
+ * they may be newer than the journal's last sync. */
 static rt_err write_format(
 	struct ps_store *store, uint32_t version, uint32_t shards, struct rt_errinfo *info)
 {

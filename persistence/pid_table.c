@@ -12,8 +12,8 @@ static struct rt_bytes *pid_table_key(const struct ps_pid_table *table, size_t i
 	return (struct rt_bytes *)(void *)(table->slots + index * table->entry_size);
 }
 
-/* Returns the pid's entry, or the free entry where it belongs. The hash is mixed because the pids
- * of one shard share some of its bits. */
+/* Returns the entry of this persistence id (pid), or the free entry where it belongs. The hash is
+ * remixed because it also selects the shard, so the pids of one shard share some of its bits. */
 static struct rt_bytes *pid_table_slot(const struct ps_pid_table *table, struct rt_bytes pid)
 {
 	for (size_t at = rt_hash_mix(rt_hash(pid.data, pid.size));; at++) {

@@ -214,8 +214,8 @@ static bool record_field(struct ps_record *record, const struct field *f, const 
 		record->refusal = f->bytes;
 		return record_is_text(f, PS_REFUSAL_MAX);
 	case PS_FIELD_SENDER:
-		/* Another type or size is from a later release, and is skipped like an unknown
-		 * field. */
+		/* If the field has another wire type or size, a later release wrote it. Skip it
+		 * like an unknown field. */
 		if (f->wire == PR_WIRE_BYTES && f->bytes.size == SENDER_BYTES) {
 			record->permissions = (uint32_t)rt_get_le(f->bytes.data, 4);
 			record->fingerprint = rt_get_le(f->bytes.data + 4, 8);
@@ -313,7 +313,8 @@ rt_err ps_record_peek(struct rt_bytes bytes, struct ps_record *out)
 	return RT_OK;
 }
 
-/* Decodes the fields that follow the events and that a feed shows. Skips the events unparsed. */
+/* Decodes the record's fields that are stored after its events and that feed readers get, such as
+ * depends_on and metadata. Skips the events without parsing them. */
 static void record_find_causes(struct ps_record *record, const uint8_t *at, const uint8_t *end)
 {
 	struct field f;

@@ -93,8 +93,8 @@ struct ps_record {
 	struct rt_bytes traceparent; /* the W3C traceparent; empty if the command was not traced */
 	struct rt_bytes metadata;    /* the caller's own metadata as JSON; empty if none */
 	struct rt_bytes timers;      /* the encoded timers; see timer.h */
-	/* The record's place in a transaction across entities (together.h); empty outside of
-	 * one. */
+	/* Encodes which transaction across entities the record belongs to, and as which part
+	 * (together.h); empty if the command was sent alone. */
 	struct rt_bytes together;
 	/* Hashes of the people that the entity's earlier events named, so that an erasure still
 	 * finds them (actors/call/owners.h). Empty in nearly all records. */
@@ -122,8 +122,9 @@ RT_NODISCARD rt_err ps_record_decode(struct rt_bytes bytes, struct ps_record *ou
 /* Decodes only term, kind, time_ms, pid and first_seq, for filters. The rest is not examined. */
 RT_NODISCARD rt_err ps_record_peek(struct rt_bytes bytes, struct ps_record *out);
 
-/* Decodes the fields up to the command id and those that a feed shows, for a single pass over a
- * record. The events are not validated yet, so iterate over them with ps_record_step. */
+/* Decodes a record's fields up to the command id, and those later fields that the feed returns to
+ * readers. It does not validate the events, so that a reader passes over them only once; iterate
+ * over them with ps_record_step. */
 RT_NODISCARD rt_err ps_record_begin(struct rt_bytes bytes, struct ps_record *out);
 /* Iterates over events that may not be validated yet. *cursor starts as record->events. Returns 1
  * for an event, 0 at the end, and -1 if the event is malformed. */

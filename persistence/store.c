@@ -55,8 +55,9 @@ bool ps_store_space_low(const struct ps_store *store)
 	return atomic_load_explicit(&store->space_low, memory_order_relaxed);
 }
 
-/* Returns the disk space to keep free. By default it includes the largest family with universal
- * compaction, which may rewrite a whole family before it frees the old files. */
+/* Returns the disk space to keep free. By default it includes the size of the largest RocksDB
+ * column family that uses universal compaction, which may rewrite a whole column family before it
+ * frees the old files. */
 static uint64_t store_reserve(const struct ps_store *store)
 {
 	static const int universal[] = {PS_INDEX, PS_DEDUPE, PS_TAGS};

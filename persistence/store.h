@@ -59,7 +59,8 @@ struct ps_store_options {
 	/* The disk reserve: new commands are rejected when less space than this is free. 0 means
 	 * PS_RESERVE_BYTES plus the size of the largest index. */
 	uint64_t free_space_low_bytes;
-	uint64_t journal_bytes; /* bytes that one checkpoint moves; 0 for the default */
+	/* journal bytes that one checkpoint moves into RocksDB; 0 for the default */
+	uint64_t journal_bytes;
 	/* If true, nothing is written or indexed, and a store in an older format is not
 	 * upgraded. */
 	bool read_only;
@@ -138,8 +139,9 @@ RT_NODISCARD rt_err ps_store_sync(struct ps_store *store, struct rt_errinfo *inf
 typedef bool ps_visit_fn(void *arg, uint64_t offset, struct rt_bytes record);
 RT_NODISCARD rt_err ps_store_read(struct ps_store *store, uint32_t shard, uint64_t from,
 	uint64_t upto, ps_visit_fn *visit, void *arg, struct rt_errinfo *info);
-/* Selects the offsets of a gap (consecutive removed records) for which a visitor gets placeholders.
- * Placeholders that are stored in the log are always passed. */
+/* Selects for which offsets of a gap (consecutive removed records) a visitor is passed a
+ * placeholder record: all, the last, or none. Placeholders that are stored in the log are always
+ * passed. */
 enum ps_gaps {
 	PS_GAPS_EVERY,
 	PS_GAPS_LAST,
@@ -201,10 +203,11 @@ struct ps_entity_span {
 };
 RT_NODISCARD rt_err ps_store_index_span(struct ps_store *store, const struct ps_entity_span *span,
 	struct ps_offsets *out, struct rt_errinfo *info);
-/* Returns the 48-bit hash of a command id for one entity, where `entity` is the rt_hash of its pid.
- * The dedupe family is keyed by this hash, and an in-memory filter of known ids should be too. A
- * collision costs an extra read, never a wrong result. With `entity` 0 it hashes the id alone, as
- * rows of earlier versions do, and sets the bit PS_DEDUPE_PLAIN, which is not stored in keys. */
+/* Returns the 48-bit hash of a command id for one entity, where `entity` is the rt_hash of its pid
+ * ("type|id"). The RocksDB column family "dedupe" is keyed by this hash, and an in-memory filter of
+ * known ids should be too. A collision costs an extra read, never a wrong result. With `entity` 0
+ * it hashes the command id alone, as in the rows that earlier Troupe versions wrote, and sets the
+ * bit PS_DEDUPE_PLAIN, which is not stored in keys. */
 uint64_t ps_dedupe_hash(uint64_t entity, struct rt_bytes id);
 #define PS_DEDUPE_PLAIN (UINT64_C(1) << 48)
 /* ps_store_dedupe_scan passes the hash and offset of every command id in a shard's deduplication

@@ -21,7 +21,8 @@ struct ps_table {
 	enum ps_family family;
 	rocksdb_envoptions_t *env;
 	rocksdb_sstfilewriter_t *writer; /* NULL before the first row */
-	rocksdb_writebatch_t *batch;     /* used if `few` is set; NULL before the first row */
+	/* replaces `writer` for a small table (`few`); NULL before the first row */
+	rocksdb_writebatch_t *batch;
 	bool few;
 	char *message;
 	char path[512];
@@ -35,7 +36,8 @@ struct ps_table {
 void ps_table_init(
 	struct ps_table *table, struct ps_store *store, enum ps_family family, size_t rows);
 void ps_table_put(struct ps_table *table, struct rt_bytes key, struct rt_bytes value);
-/* Deletes a row. The table must be written as a file, not as batches. */
+/* Deletes a row. Allowed only if the rows go into a table file instead of write batches (see
+ * ps_table_init). */
 void ps_table_delete(struct ps_table *table, struct rt_bytes key);
 /* Ingests the rows, if there are any, and ends the table. */
 RT_NODISCARD rt_err ps_table_ingest(struct ps_table *table, struct rt_errinfo *info);

@@ -11,10 +11,10 @@
 #include "proto/together.h"
 
 #define PS_TOGETHER_BYTES 64u /* maximum size of ps_together_pack's output */
-/* A transaction's locks on entities and its verdict (commit or failure) are stored as timers with
- * this pid and queue. A lock has in `what` the record that its entity's command has prepared, and
- * in `payload` the message for the next entity. A verdict has a Together in `what`, and no
- * payload. */
+/* A transaction's locks on entities and its verdict (commit or failure) are stored as timer rows
+ * with this persistence id and queue. In a lock's row, the field `what` holds the record that the
+ * entity's command has prepared, and `payload` the message for the next entity. In a verdict's row,
+ * `what` holds a Together message, and there is no payload. */
 #define PS_TOGETHER_PID   "$together|all"
 #define PS_TOGETHER_QUEUE "$together"
 

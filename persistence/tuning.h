@@ -11,7 +11,9 @@
 #include "persistence/db.h"
 
 #define PS_CACHE_BASE_BYTES (UINT64_C(32) << 20)
-#define PS_CACHE_BUSY_LOADS 100u /* the cache grows at this many entity loads between checks */
+/* the block cache grows if this many entities were loaded between two calls of
+ * ps_tuning_fit_cache */
+#define PS_CACHE_BUSY_LOADS 100u
 /* the cache shrinks after this many checks with fewer than PS_CACHE_BUSY_LOADS loads */
 #define PS_CACHE_CALM_CALLS 10u
 

@@ -45,7 +45,8 @@ static bool flat_string(struct flat_cursor *in, struct rt_bytes *out)
 	return plain;
 }
 
-/* Reads an integer. A fraction, an exponent or excess digits stay unread, so the parse declines. */
+/* Reads an integer. A fraction, an exponent or digits beyond DIGITS_MAX stay unread, which makes
+ * this fast parser give up on the text. */
 static json_t *flat_integer(struct flat_cursor *in)
 {
 	const bool negative = flat_take(in, "-");

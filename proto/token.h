@@ -18,8 +18,9 @@
 #define PR_TOKEN_DIGITS     48u
 #define PR_TOKEN_CHARS      55u
 #define PR_TOKEN_HASH_BYTES 32u
-/* A prefix that is valid only on a node's local socket, which needs no token. "as:NAME" acts as the
- * token with that name, and "as:" alone as no token. */
+/* A prefix that a client may send in place of a token, but only on a node's local socket, which
+ * needs no token. With "as:NAME" the caller is treated as the token named NAME, and with "as:"
+ * alone as a caller without a token. */
 #define PR_TOKEN_AS         "as:"
 /* File name of the local socket, in the directory of a node that requires tokens. */
 #define PR_LOCAL_SOCKET     "local.sock"

@@ -31,9 +31,9 @@ struct pr_trace {
 	uint8_t maker;
 };
 
-/* Parses a traceparent into all fields of *out except `maker`. Surrounding whitespace is ignored,
- * and of a later version only the fields of version 00 are read. Returns false if the text is
- * invalid, which is treated as no trace. */
+/* Parses a W3C traceparent header into all fields of *out except `maker`. Surrounding whitespace is
+ * ignored. If the header's version is above 00, only the fields that version 00 defines are read.
+ * Returns false if the text is invalid, which is treated as no trace. */
 bool pr_trace_read(struct rt_bytes text, struct pr_trace *out);
 void pr_trace_write(const struct pr_trace *trace, uint8_t text[PR_TRACE_CHARS]);
 /* Formats the trace as a version 00 traceparent in `text`, without a NUL. Returns an empty slice if

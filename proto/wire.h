@@ -25,7 +25,9 @@
 #define PR_BY_MAX         64u
 #define PR_METADATA_MAX   2048u
 #define PR_PAYLOAD_MAX    (256u * 1024u)
-#define PR_PING_ROUTE     "route" /* the name of a ping that asks for the node's route */
+/* the name of a ping that asks for the node's Route, the message that tells a client how to dial
+ * that node directly */
+#define PR_PING_ROUTE     "route"
 
 struct pr_call {
 	uint64_t call_id;
@@ -46,11 +48,12 @@ struct pr_call {
 	/* True if a refusal is stored too, so that a retry is refused again and not decided
 	 * anew. */
 	bool settled;
-	/* True if the command id was generated for this call, and is resent only until a response
-	 * arrives. The node then need not store a command that changes nothing. */
+	/* True if the client generated the command id for this call, and reuses it only for retries
+	 * until a response arrives. The node then need not store a command that changes nothing. */
 	bool made;
-	/* The client's own fingerprint of the command, if a retry may have a different payload. The
-	 * node compares it to recognize a retry; with 0 it compares name and payload. */
+	/* A hash by which the client identifies the command, for when a retry may have a different
+	 * payload. The node compares this hash to recognize a retry; if it is 0, the node compares
+	 * name and payload. */
 	uint32_t content;
 	/* Hashes of the sender's permissions and of the command, which tell a retry from another
 	 * sender's command with the same id (actors/call/command_sender.h). Nodes pass them to each

@@ -18,12 +18,13 @@
 #define AC_PERMISSION_PARTS 3u
 
 enum ac_verb {
-	AC_MAY_COMMAND,    /* parts: aggregate type, entity id, command name */
-	AC_MAY_QUERY,      /* parts: aggregate type, entity id, query name */
-	AC_MAY_EVENTS,     /* parts: aggregate type, entity id */
-	AC_MAY_FEED,       /* the permission's patterns match: aggregate type, entity id */
-	AC_MAY_VIEW,       /* patterns for: projection name, query name */
-	AC_MAY_WORK,       /* part: the aggregate type that a worker may serve */
+	AC_MAY_COMMAND, /* parts: aggregate type, entity id, command name */
+	AC_MAY_QUERY,   /* parts: aggregate type, entity id, query name */
+	AC_MAY_EVENTS,  /* the permission's patterns match: aggregate type, entity id */
+	AC_MAY_FEED,    /* the permission's patterns match: aggregate type, entity id */
+	AC_MAY_VIEW,    /* patterns for: projection name, query name */
+	/* the permission's pattern matches: the aggregate type that a worker may serve */
+	AC_MAY_WORK,
 	AC_MAY_PROJECTION, /* part: projection name */
 	AC_MAY_PROCESS,    /* part: process manager name */
 	AC_MAY_STATUS,

@@ -420,7 +420,8 @@ static bool tokens_used(struct tokens *tokens, const struct troupe_event *event)
 	return true;
 }
 
-/* Appends the tokens of a snapshot, or of one of the events that restate the table. */
+/* Adds to the state the tokens that a snapshot lists. Also used for the events that repeat the
+ * whole token table. */
 static bool tokens_restore(void *state, const ProtobufCMessage *snapshot)
 {
 	const Troupe__Access__Tokens *saved = (const void *)snapshot;

@@ -73,12 +73,14 @@ struct ac_call {
 	/* The call waits for a leader until this time; 0 if it has not waited yet. */
 	uint64_t held_until_ms;
 	bool forwarded; /* true if another node forwarded the call; it is not forwarded again */
-	/* Number of times that a node to which the call was forwarded named another leader. */
+	/* How often the call was redirected: forwarded to a node which replied that another node
+	 * leads. */
 	uint8_t moves;
 	bool id_is_new; /* true if a disk lookup has just shown that the command is not a retry */
 	uint8_t operation; /* the call's row in the table of operations (operations.h) */
 	uint32_t shard;
-	/* For a feed read: the number of feed reads in the same message, which share one limit. */
+	/* For a feed read: the number of feed reads in the same message. Their responses share the
+	 * size limit SH_FEED_MESSAGE_BYTES equally. */
 	uint32_t feed_reads;
 	/* A command's content hash (content_hash.h), set once its payload has been checked. */
 	uint32_t content;

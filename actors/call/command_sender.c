@@ -58,13 +58,14 @@ static enum ac_sender_match sender_compare_marked(
 	bool same_name = rt_bytes_equal(in->by, record->by);
 	bool same_content = content != 0 && content == record->content;
 	if (in->permissions != record->permissions) {
-		/* A stored refusal of another token's command must not be this call's response. */
+		/* The senders' permissions differ. If another token's command was refused, this
+		 * call must not count as its retry, or it would get that stored refusal. */
 		return (identical && record->refusal.size == 0) || (same_name && same_content)
 			       ? AC_SENDER_REPEAT
 			       : AC_SENDER_OTHER;
 	}
-	/* If the caller supplied two different content hashes, the commands differ even if their
-	 * payloads are identical. */
+	/* If both commands came with a content hash from the caller, only those hashes count: if
+	 * they differ, the commands differ even if their payloads are identical. */
 	bool named = (content & record->content & AC_CONTENT_GIVEN) != 0;
 	if ((identical && !named) || same_content) {
 		return AC_SENDER_REPEAT;
@@ -79,7 +80,8 @@ enum ac_sender_match ac_sender_compare(
 		return sender_compare_marked(in, content, record);
 	}
 	if (record->content == 0 && record->permissions == 0) {
-		return AC_SENDER_REPEAT; /* Records of format 1 have no hash to compare. */
+		/* Records in the oldest format, 1, have no hash of the command to compare. */
+		return AC_SENDER_REPEAT;
 	}
 	bool call_derived =
 		in->permissions == 0 && sender_is_derived(in->command_id, content, in->depends_on);

@@ -16,15 +16,18 @@
 #include "persistence/record.h"
 #include "proto/wire.h"
 
-/* Flags a command as sent by an external caller, by setting its fingerprint and `permissions`.
- * `permissions` is a hash that is equal for tokens with equal permissions, and never 0. Commands of
- * timers, schedules and process managers get neither value. */
+/* Flags a command as sent by an external caller, by setting its `fingerprint` (a hash of its name,
+ * command id and payload) and `permissions`. `permissions` is a hash that is equal for tokens with
+ * equal permissions, and never 0. Commands of timers, schedules and process managers get neither
+ * value. */
 void ac_sender_mark(struct pr_call *in, uint32_t permissions);
 
 enum ac_sender_match {
 	AC_SENDER_REPEAT, /* a retry: the call gets the response stored in the record */
 	AC_SENDER_REUSED, /* the same sender has used the id for a different command */
-	AC_SENDER_OTHER   /* the record is another sender's, so the call is a new command */
+	/* a different sender used the same command id for the stored record, so the call is a new
+	 * command */
+	AC_SENDER_OTHER
 };
 /* Compares a call with a stored record that has the same entity and command id. `content` is the
  * call's content hash (content_hash.h), or 0 if it cannot be computed because the aggregate has no

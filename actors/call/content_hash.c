@@ -47,7 +47,8 @@ uint32_t ac_content_of(
 	uint64_t sum = plain ? sum_of(call->payload, &plain) : 0;
 	if (!plain && call->content == 0) {
 		size_t size = protobuf_c_message_get_packed_size(message);
-		/* Unpacking many empty submessages with many fields may have filled the arena. */
+		/* Fall back to malloc if the arena is full, as it may be after unpacking many empty
+		 * submessages that each have many fields. */
 		uint8_t *space = rt_arena_alloc(arena, size);
 		uint8_t *packed = space != NULL ? space : RT_MUST(malloc(size + 1));
 		size = protobuf_c_message_pack(message, packed);

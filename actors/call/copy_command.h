@@ -5,15 +5,16 @@
  *
  * "$Import" (`troupe import`) has an EventPage (troupe.proto) with the entity's next events,
  * encoded as they are stored. An event with `index` 0 begins a record, and gives it its time,
- * metadata and trace. A record whose `by` is AC_RETENTION_BY is a carry: its events alone give the
- * state. An entity without events may begin with a carry or a tombstone of any sequence number. An
- * empty page only checks that importing is possible. The records of one call are not atomic and
- * have no command id, so after a failure the caller must read the entity to learn how far the
- * import got. With BAD_REQUEST, the response's `seq` identifies the invalid event.
+ * metadata and trace. A record whose `by` (the sender's name) is AC_RETENTION_BY comes from a carry
+ * command: its events alone give the state. An entity without events may begin with such a record
+ * or with a tombstone, at any sequence number. An empty page only checks that importing is
+ * possible. The records of one call are not atomic and have no command id, so after a failure the
+ * caller must read the entity to learn how far the import got. With BAD_REQUEST, the response's
+ * `seq` identifies the invalid event.
  *
  * Process managers ignore copied events, except those of "$ImportAndReact". They recognize copies
- * by the prefix of `by`, which no token name can have. The response stored in a copied record is
- * the time of the copy.
+ * by the prefix of `by`, which no token name can have. A copied record keeps the original's
+ * timestamp, so the time of the copy is stored in the field that normally holds the response.
  */
 #ifndef ACTORS_CALL_COPY_COMMAND_H
 #define ACTORS_CALL_COPY_COMMAND_H
@@ -47,7 +48,8 @@ static inline bool ac_copy_is_command(struct rt_bytes name)
 	       (rt_bytes_is(name, AC_COPY_COMMAND) || ac_import_is_command(name));
 }
 
-/* Returns true if process managers ignore the events with this `by`. */
+/* Returns true if `by`, a record's sender, marks the record as a copy whose events process managers
+ * ignore. */
 static inline bool ac_copy_is_by(struct rt_bytes by)
 {
 	return rt_bytes_has_prefix(by, AC_COPY_BY);
@@ -59,8 +61,8 @@ static inline bool ac_copy_is_record(const struct ps_record *record)
 	return ac_copy_is_by(record->by) || rt_bytes_has_prefix(record->by, AC_REACT_BY);
 }
 
-/* Returns when a command's record was written. For a copied record that is the time of the copy,
- * not of the original. */
+/* Returns when a command's record was written. For a record that was copied from a backup or
+ * imported, that is the time of the copy, which the record stores in place of a response. */
 static inline uint64_t ac_copy_written_ms(const struct ps_record *record)
 {
 	return ac_copy_is_record(record) && record->answer.size == AC_COPY_TIME_BYTES

@@ -36,7 +36,8 @@ enum {
 	NOT_FOUND = AC_OP_IS_NOT_FOUND
 };
 
-/* The size is not used if the text is NULL. */
+/* Initializes a struct rt_bytes from a string literal or NULL. For NULL the size is meaningless,
+ * and is never used. */
 #define TEXT(text)                                        \
 	{                                                 \
 		(const uint8_t *)(text), sizeof(text) - 1 \

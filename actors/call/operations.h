@@ -28,13 +28,15 @@ enum ac_server {
 	AC_BY_LISTENER,    /* the RPC or HTTP server that received the call */
 	AC_BY_NODE,        /* the node that received the call, which may ask other nodes */
 	AC_BY_FEED,        /* the contacted node, from the events of all shards */
-	AC_BY_SESSION,     /* the contacted node, for a worker's session */
+	AC_BY_SESSION,     /* the node that received the call, as part of a worker's session */
 	AC_BY_VIEWS,       /* a node that keeps views */
 	AC_BY_ENTITY,      /* the entity, at the leader of its shard */
 	AC_BY_TOGETHER,    /* that leader's transactions */
 	AC_BY_COORDINATOR, /* the leader of the meta group */
-	AC_BY_CONSUMERS,   /* the leader of the consumer's home shard */
-	/* The id of a call to the following services is the number of a shard. */
+	/* the leader of the shard that the consumer's name hashes to (its home shard) */
+	AC_BY_CONSUMERS,
+	/* For the following services, the call's field `id` holds a shard number instead of an
+	 * entity id. */
 	AC_BY_LOG,
 	AC_BY_LOCKS,
 	/* Calls to the following services may also have the id "all". The contacted node then fans
@@ -46,8 +48,9 @@ enum ac_server {
 };
 
 enum ac_operation_flag {
-	AC_OP_IS_READ = 1,    /* changes nothing, so it is safe to retry */
-	AC_OP_IS_AUDITED = 2, /* AUDITED: logged if the caller has a token */
+	AC_OP_IS_READ = 1, /* changes nothing, so it is safe to retry */
+	/* AUDITED in operations.def: goes into the audit log if the caller has a token */
+	AC_OP_IS_AUDITED = 2,
 	/* REMOVES: cannot be undone, so it is audited even if the caller has no token */
 	AC_OP_IS_REMOVAL = 4,
 	/* WAITS: may wait long, so it ends when the caller's token stops being valid */
@@ -73,13 +76,15 @@ extern const struct ac_operation ac_operations[AC_OPERATIONS];
 
 /* Returns true for Troupe's own types and services, which a `*` in a permission does not cover. */
 bool ac_type_is_internal(struct rt_bytes type);
-/* Returns the row of a call. A call to an application's entity needs no search. */
+/* Returns the index of the row of ac_operations that matches the call. For a call to an
+ * application's entity, the table is not searched. */
 enum ac_operation_id ac_operation_find(const struct pr_call *in);
 /* Sets the error response for a call that names no operation that the node serves (ac_call_server
  * is AC_BY_NOBODY). */
 void ac_operation_refuse(struct ac_call *call);
 
-/* Sets call->operation, unless admission has just done so. */
+/* Sets call->operation to the call's row in ac_operations, unless the auth module has just looked
+ * that up while admitting the call. */
 static inline void ac_call_look_up(struct ac_call *call)
 {
 	if (!call->auth.has_operation) {
@@ -98,7 +103,8 @@ static inline bool ac_call_has(const struct ac_call *call, enum ac_operation_fla
 	return (ac_operations[call->operation].flags & flag) != 0;
 }
 
-/* Returns true if the call asks a service about all shards. */
+/* Returns true if the call goes to a built-in service, such as the entity search, with the id
+ * "all", which asks about all shards. */
 static inline bool ac_call_is_to_all(const struct ac_call *call)
 {
 	return ac_call_server(call) >= AC_BY_FIND && rt_bytes_is(call->in.id, "all");

@@ -7,12 +7,15 @@
 #include "proto/wire.h"
 
 #define AC_SWEEPS_TYPE     "$sweeps"
-#define AC_SWEEPS_ALL      "all" /* the id in operators' calls; all other ids are shard numbers */
+/* The id that addresses all shards, which operators' calls use. Any other id is a shard number. */
+#define AC_SWEEPS_ALL      "all"
 /* A built-in command of every entity, which deletes it. Its payload is a Delete. */
 #define AC_DELETE_COMMAND  "$Delete"
-/* The `by` of the commands that a retention rule sends. No token name can have it. */
+/* The sender's name (`by`, normally a token's name) in the commands that a retention rule sends. No
+ * token can have this name. */
 #define AC_RETENTION_BY    "$retention"
-/* The `by` of the read with which a sweep tests that a patched history still replays. */
+/* The caller name (`by`) of the read with which a sweep tests that an entity's events still replay
+ * after a patch. */
 #define AC_TRIAL_BY        "$trial"
 /* The id of the table of retention rules. A row's key is the aggregate type that the rule applies
  * to. */
@@ -62,7 +65,8 @@ static inline bool ac_event_is_deleted(struct rt_bytes manifest)
 	       rt_bytes_is(manifest, PS_DELETED_EVENT);
 }
 
-/* Returns true for a deletion or change notice. Only projections get these, on request. */
+/* Returns true for the events that announce that an entity was deleted, or that its events were
+ * erased or redacted. Only projections that ask for these notices get them. */
 static inline bool ac_event_is_notice(struct rt_bytes manifest)
 {
 	return ac_event_is_deleted(manifest) || rt_bytes_is(manifest, PS_CHANGED_EVENT);

@@ -41,7 +41,8 @@ enum ac_part_lookup {
 /* Makes a command a part of a transaction. Such a command is never forwarded, and its response goes
  * straight to its `done` callback. */
 struct ac_part {
-	/* Called instead of ac_decision_append to write the decision; returns the same. */
+	/* Writes the record with the command's result. It is called instead of ac_decision_append,
+	 * and has the same return value. */
 	const char *(*write)(struct ac_entity *entity, struct ac_call *call, struct ps_record *head,
 		const struct ac_decision *decision);
 	enum ac_part_lookup lookup;

@@ -39,9 +39,9 @@ bool ac_catalog_take(const struct ac_registry *registry, uint64_t seq, struct rt
 void ac_catalog_load(
 	const struct ac_registry *registry, const struct rt_bytes *entries, size_t count);
 
-/* A request, for a call of kind EVENTS, that reads new catalog entries. It starts at the last entry
- * of the local copy, to verify that the cluster still has that entry: its store may have been
- * restored from a backup. */
+/* The payload of a call of kind EVENTS that reads new catalog entries. The read starts at the last
+ * entry of this node's copy, to verify that the cluster still has that entry: the cluster may have
+ * been restored from a backup. */
 struct ac_catalog_read {
 	uint64_t had;
 	uint64_t ticket; /* serial number of the last ac_catalog_need before this read */
@@ -90,11 +90,12 @@ void ac_catalog_save(const struct ac_registry *registry,
 RT_NODISCARD rt_err ac_catalog_admit(const struct ac_registry *registry,
 	const struct ac_type *const *types, size_t count, struct rt_bytes by,
 	struct rt_errinfo *info);
-/* Returns true if the catalog has capacity to enter an existing release again, which makes that
- * release the shown one (as in a rollback). */
+/* Returns true if the catalog's limits allow one more entry for a release that it already has. Such
+ * a repeated entry makes that release the one that clients see, as in a rollback. */
 bool ac_catalog_may_repeat(const struct ac_registry *registry, const struct ac_type *type);
 /* Returns true if the catalog has capacity for an entry that retires (invalidates) the type's
- * snapshots. The limit is lower, to leave space for the release that fixes the cause. */
+ * snapshots. Such entries may use only half of the type's share of the catalog, to leave space for
+ * a release that fixes whatever made the snapshots wrong. */
 bool ac_catalog_may_retire(const struct ac_registry *registry, const struct ac_type *type);
 /* Appends a JSON object with the catalog's size, and with the limit that is closest to being
  * reached. */

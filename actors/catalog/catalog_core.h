@@ -20,7 +20,7 @@ struct ac_catalog_entry {
 	 * is malformed. */
 	const struct ac_type *type;
 	char *by;       /* malloc'd name of the token whose quota the entry uses, or NULL */
-	uint64_t bytes; /* size that counts toward the limits */
+	uint64_t bytes; /* the size that counts toward the catalog's size limits */
 	/* Index of the type's name in the registry (ac_registry_published_index), or UINT32_MAX if
 	 * it has none. */
 	uint32_t name_index;
@@ -37,12 +37,14 @@ struct ac_catalog {
 	pthread_mutex_t mutex;
 	struct ac_catalog_entry *entries;
 	size_t count, cap;
-	_Atomic uint64_t published; /* `count`, for readers without the lock */
+	/* a copy of `count`, for threads that read it without holding `mutex` */
+	_Atomic uint64_t published;
 	/* Each call of ac_catalog_need that finds this node's copy of the catalog too short gets a
 	 * serial number. `issued` is the last such number, and `served` the last that a read of the
 	 * catalog has satisfied. */
 	_Atomic uint64_t issued, served;
-	/* Number of entries that ac_catalog_save has passed on, counting the empty end marker. */
+	/* Number of entries that ac_catalog_save has handed to its callback for storing, including
+	 * the empty entry that marks the end. */
 	size_t saved;
 	struct ac_releases *releases;
 	/* Cached usage totals, malloc'd; NULL after the entries have changed. */
@@ -72,8 +74,9 @@ const struct ac_type *ac_catalog_resolve_stub(
 	const struct ac_registry *registry, const struct ac_type *type);
 
 /* ---- catalog_limits.c ---- */
-/* Sets the entry's `bytes` and `name_index`. `repeat` says that its release was already in the
- * catalog. */
+/* Sets the entry's `bytes`, its memory cost, and `name_index`, the index of its type's name among
+ * the published types. `repeat` says that the entry's release was already in the catalog, so its
+ * declaration is not counted again. */
 void ac_catalog_measure_entry(
 	const struct ac_registry *registry, struct ac_catalog_entry *entry, bool repeat);
 

@@ -31,8 +31,8 @@ struct ac_catalog_sums {
 	struct token_sum tokens[]; /* at most one for each catalog entry */
 };
 
-/* Returns an entry's memory cost. The packed bytes count twice: once in the local copy, and once as
- * a row of the store. */
+/* Returns the memory cost of a catalog entry. Its serialized declaration counts twice: once for the
+ * copy in memory, and once for its row in the store. */
 static uint64_t limits_entry_bytes(const struct ac_type *type, bool repeat)
 {
 	uint64_t packed = troupe__work__type__get_packed_size(type->declaration);
@@ -53,8 +53,9 @@ static size_t limits_find_token(const struct ac_catalog_sums *sums, struct rt_by
 	return at;
 }
 
-/* Returns the usage totals, which are cached. The caller holds the lock. A type name counts toward
- * the token that entered its oldest release. */
+/* Returns how much of the catalog is used, in all, by each type and by each token. The totals are
+ * cached, and the caller holds the lock. A type name counts against the token that declared its
+ * oldest release. */
 static const struct ac_catalog_sums *limits_sum(struct ac_catalog *catalog)
 {
 	if (catalog->sums != NULL) {
@@ -95,9 +96,12 @@ static bool limits_is_entered(const struct ac_type *type)
 	return release != NULL && !release->dropped;
 }
 
-/* The capacity that the new declarations in one worker's Hello would use. */
+/* How much of the catalog's capacity the new type declarations in one Hello, the call that opens a
+ * worker's session, would use. */
 struct demand {
-	uint64_t bytes, types, names; /* `names` counts type names that were never published */
+	/* `types` counts the types that have no release in the catalog at present, and `names`
+	 * those whose name was never published before. */
+	uint64_t bytes, types, names;
 };
 
 static rt_err limits_admit_type(const struct ac_registry *registry,

@@ -46,8 +46,9 @@ void ac_registry_publish(const struct ac_registry *registry, const struct ac_typ
 /* Looks up a type by name among the aggregates in the node and the published types of workers.
  * Returns NULL if there is none. Takes no lock. */
 const struct ac_type *ac_registry_known(const struct ac_registry *registry, struct rt_bytes name);
-/* These three functions access the published types by index. A name keeps its index for good.
- * ac_registry_published_index returns UINT32_MAX for a name that is not published. */
+/* These three functions access the workers' types that were published (ac_registry_publish) by
+ * index. A name's index never changes. ac_registry_published_index returns UINT32_MAX for a name
+ * that is not published. */
 uint32_t ac_registry_published_count(const struct ac_registry *registry);
 const struct ac_type *ac_registry_published_at(const struct ac_registry *registry, uint32_t index);
 uint32_t ac_registry_published_index(const struct ac_registry *registry, struct rt_bytes name);
@@ -55,8 +56,9 @@ uint32_t ac_registry_published_index(const struct ac_registry *registry, struct 
  * types of workers. Returns NULL past the end. */
 const struct ac_type *ac_registry_known_at(const struct ac_registry *registry, uint32_t index);
 
-/* Returns the type's declaration, or NULL if the aggregate runs in the node. Its commands, queries
- * and events are in the order of the aggregate's tables, and no `version` or `oldest` is 0. */
+/* Returns the declaration that a worker sent for the type, or NULL if the aggregate runs in the
+ * node. The declaration lists commands, queries and events in the same order as the type's struct
+ * troupe_aggregate, and none of its `version` or `oldest` fields is 0. */
 const Troupe__Work__Type *ac_type_declaration(const struct ac_type *type);
 /* Return the index of the named message (shape) or enum in a declaration from ac_type_declaration,
  * or -1 if there is none of that name. */

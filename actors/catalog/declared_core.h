@@ -23,12 +23,16 @@ struct ac_shapes;
 
 struct ac_type {
 	const struct troupe_aggregate *aggregate;
-	struct troupe_aggregate *adapted; /* `aggregate` if ac_rules_adapt built it; owned */
+	/* same as `aggregate` if that was built from a struct troupe_rules (ac_rules_adapt);
+	 * owned */
+	struct troupe_aggregate *adapted;
 	const char *from; /* name of the application or module that added the type, for messages */
 	size_t name_size;
 	uint64_t code;                         /* digest of the module's code; see module_code.h */
 	const Troupe__Work__Type *declaration; /* NULL if the aggregate runs in the node */
-	const struct ac_shapes *shapes;        /* NULL unless a worker declares JSON payloads */
+	/* the declared structure of the JSON payloads; NULL unless a worker declares the type with
+	 * JSON payloads */
+	const struct ac_shapes *shapes;
 	/* Points to the type's release; NULL if the aggregate runs in the node. */
 	_Atomic(const struct ac_release *) *release;
 	/* The personal fields (personal.h): the declaration's list, or else an owned one. */

@@ -101,7 +101,8 @@ static void descriptors_enum(
 	qsort(order, count, sizeof(*order), descriptors_by_number);
 	for (unsigned i = 0; i < count; i++) {
 		if (i == 0 || order[i].number != order[i - 1].number) {
-			/* A repeated number is an alias. */
+			/* Only the first name for a number gets an entry; later names are
+			 * aliases. */
 			values[out->n_values++] =
 				(ProtobufCEnumValue){order[i].name, "", order[i].number};
 			descriptors_range_add(ranges, &out->n_value_ranges, order[i].number);

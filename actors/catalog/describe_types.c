@@ -10,7 +10,8 @@
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/arena.h"
 
-/* Integer types that differ only in their encoding get the same name. */
+/* Returns the name of the field's type. Protobuf integer types that differ only in their wire
+ * encoding, such as int32 and sint32, get the same name. */
 static const char *field_type(const ProtobufCFieldDescriptor *field)
 {
 	switch (field->type) {

@@ -17,8 +17,8 @@ rt_err ac_registry_add_example(struct ac_registry *registry,
 	uint32_t i = registry->count;
 	RT_TRY(ac_registry_add_application(registry, application, info));
 	for (; i < registry->count; i++) {
-		/* Skip the built-in aggregate for process managers' checkpoints, which has no
-		 * `from`. */
+		/* Skip the built-in aggregate for process managers' checkpoints. It belongs to no
+		 * application, so its `from` is NULL. */
 		if (registry->types[i].from != NULL) {
 			registry->types[i].example = AC_EXAMPLE_FREE;
 			registry->examples_end = i + 1;
@@ -27,7 +27,8 @@ rt_err ac_registry_add_example(struct ac_registry *registry,
 	return RT_OK;
 }
 
-/* The result is not const, because the example's fields are atomic and change at run time. */
+/* Returns the built-in example's type with this name, or NULL. The result is not const, because the
+ * type has atomic fields that change at run time. */
 static struct ac_type *example_named(const struct ac_registry *registry, struct rt_bytes name)
 {
 	for (uint32_t i = 0; i < registry->examples_end; i++) {

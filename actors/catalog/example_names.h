@@ -5,17 +5,19 @@
  * The example's first command may race with the worker's declaration. A takeover has three steps:
  *
  *   1. A catalog entry *reserves* the name. A node that knows this serves no call of the type.
- *   2. Each shard's leader appends a *fence*: a record whose catalog mark (catalog_mark.h) covers
- *      the reservation. A leader that has stored an event of the type refuses. A node whose catalog
- *      is behind a fence serves no example either, so no later leader can write such an event.
- *   3. The declaration is entered as TAKEN, unless the catalog has changed since the fences began.
+ *   2. Each shard's leader appends a *fence*: a record which says that readers of the log must know
+ *      the catalog up to that entry (catalog_mark.h). A leader that has stored an event of the type
+ *      refuses. A node that has a fence but not yet the entry serves no example either, so no later
+ *      leader can write such an event.
+ *   3. The worker's declaration is added to the catalog with the state TAKEN, unless the catalog
+ *      has changed since step 2 began.
  *
  * From then on the name is an ordinary worker's type, and the example's routes are gone. If a
  * leader refuses, or the takeover is abandoned, another entry frees the name again. A recovery that
- * cannot tell which name was taken adds an entry without a name, which takes all of them.
+ * cannot tell which name was taken adds an entry without a name, which takes all examples' names.
  *
- * A node may not have heard of the takeover yet, and calls may be in flight. So the examples mark
- * their calls (AC_EXAMPLE_ONLY), and a shard's leader passes no such call to the worker. A marked
+ * A node may not have heard of the takeover yet, and calls may be in flight. So the examples flag
+ * their calls (AC_EXAMPLE_ONLY), and a shard's leader passes no such call to the worker. A flagged
  * feed read fails if its page may have a worker's events.
  *
  * Threads: any thread, once the registry has been filled.
@@ -39,7 +41,7 @@
 
 /* The values are stored in CatalogEntry.example (work.proto). */
 enum ac_example_state {
-	AC_EXAMPLE_NONE = 0, /* the name is not an example's */
+	AC_EXAMPLE_NONE = 0, /* no built-in example has a type of this name */
 	/* the built-in example serves the type, and no worker has reserved its name */
 	AC_EXAMPLE_FREE = 1,
 	/* Like FREE, but a worker may have reserved the name in a catalog entry that this node has

@@ -1,4 +1,5 @@
-/* never_alone.c - keeps the names of the commands that must not be sent alone. */
+/* never_alone.c - keeps the names of the commands that may only be sent as part of a
+ * transaction. */
 #include "actors/catalog/never_alone.h"
 
 #include "actors/catalog/declared_core.h"

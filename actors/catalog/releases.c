@@ -21,7 +21,9 @@ struct release {
 	struct ac_release base; /* must be first */
 	struct lineage *lineage;
 	struct release *next; /* links the releases of all types, so that they can be freed */
-	struct release *twin; /* the first release with the same messages; may be this release */
+	/* the earliest release that declares the same commands, queries and events; may be this
+	 * release */
+	struct release *twin;
 	uint64_t messages_hash, evolve_hash;
 	/* Sequence number of the last catalog entry that recorded this release without a
 	 * compatibility check. */
@@ -153,8 +155,8 @@ bool ac_release_reads(const struct ac_type *type, const struct ac_message *messa
 	if (reader == NULL || !reader->twin->may_misread[message->kind][index]) {
 		return true;
 	}
-	/* Protobuf's wire format does not distinguish int64 from sint64, so a payload that fits may
-	 * still come from a newer release and mean something else. */
+	/* Protobuf's wire format does not distinguish int64 from sint64, so a payload that matches
+	 * this release's schema may still come from a newer release and mean something else. */
 	bool fits = ac_schema_fits(type, message, &out->why);
 	if (fits && (!type->declaration->protobuf || message->kind != AC_MESSAGE_EVENT)) {
 		return true;

@@ -76,7 +76,8 @@ static void schema_copy_kept(struct rt_bytes text, const json_t *kept, struct pr
  * pass to that release. */
 struct check {
 	const struct ac_message *message;
-	/* without a writer, the payload must match the reader exactly */
+	/* `writer` is the release that wrote the message; if it is NULL, the payload must match the
+	 * reader's declaration exactly */
 	const struct ac_type *reader, *writer;
 	struct rt_arena *arena; /* NULL if the caller does not need the payload */
 	struct rt_bytes payload;

@@ -66,8 +66,9 @@ static bool personal_is_text(struct ac_form form)
 		       form.field->format[0] == '\0');
 }
 
-/* Returns true if the stand-in `value` fits the field's type. Protobuf always passes: that check
- * needs the message's descriptor, so it is left to the erasure. */
+/* Returns true if `value`, which is to replace a personal field in an erasure, fits the field's
+ * type. A protobuf field always passes: checking it needs the message's descriptor, so that is left
+ * to the erasure. */
 static bool personal_fits(const struct personal_leaf *leaf, json_t *value)
 {
 	if (leaf->shape == NULL || leaf->form.type->protobuf) {
@@ -103,7 +104,8 @@ static rt_err personal_check_stand_in(const Troupe__Work__Personal *mark,
 				       mark->stand_in, wrong);
 }
 
-/* Returns the event's form in that version, or AC_FORM_ANY if no shape is declared. */
+/* Returns the declared structure of this version of the type's event `index`. Its kind is
+ * AC_FORM_ANY if the type declares no schema for that version. */
 static struct ac_form personal_event_form(
 	const Troupe__Work__Type *type, size_t index, uint32_t version)
 {

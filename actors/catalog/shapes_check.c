@@ -167,7 +167,8 @@ static bool shape_fail(struct cursor *cursor, enum ac_mismatch_cause cause,
 	return false;
 }
 
-/* Adds an enclosing step to the path while the check unwinds, and returns false. */
+/* Adds the enclosing field or list item to the path of the value that failed the check. Each level
+ * of the recursion calls it on the way out. Always returns false. */
 static bool shape_within(
 	struct cursor *cursor, enum ac_form_kind in, struct rt_bytes name, uint32_t index)
 {

@@ -8,7 +8,7 @@
 
 /* A struct ac_form with all names resolved. It lives in the arena of its type. */
 struct ac_shape {
-	uint8_t kind;   /* enum ac_form_kind; an enum is prepared as AC_FORM_CONSTANTS */
+	uint8_t kind;   /* enum ac_form_kind; a declared enum type becomes AC_FORM_CONSTANTS */
 	uint8_t scalar; /* the ProtobufCType of a scalar */
 	bool nullable;
 	bool is_tuple;
@@ -29,7 +29,9 @@ struct ac_shape {
 struct ac_member {
 	struct rt_bytes name;
 	bool optional;
-	bool is_plain; /* true if the name has no backslash, so it can be compared bytewise */
+	/* True if the name has no backslash, so that it can be compared with a JSON key byte by
+	 * byte, without unescaping. */
+	bool is_plain;
 	struct ac_shape shape;
 };
 

@@ -38,7 +38,9 @@ enum check_stage {
 
 struct sample {
 	STAILQ_ENTRY(sample) place;
-	uint64_t worker; /* the worker that had the state; a replacement worker is sampled anew */
+	/* the worker that held the entity's state; the entity may be sampled again for another
+	 * worker */
+	uint64_t worker;
 	char id[PR_ID_MAX + 1];
 };
 
@@ -336,8 +338,8 @@ static void checks_sample(void *arg, struct ac_proxy *proxy, const struct ac_cal
 	if (read != NULL && (!proxy->had_snapshot || read->in.trace.maker == PR_TRACE_NODE)) {
 		return;
 	}
-	/* Each release has its own due time, or else the type that is always called first would get
-	 * all samples. */
+	/* Each release has its own time for its next sample. With a shared time, the type that is
+	 * always called first would get all samples. */
 	struct sample_queue *queue = checks_queue_of(checks, assignment->type);
 	const bool is_due = queue->count == 0 && now_ms >= queue->sample_at_ms;
 	const bool is_wanted = !proxy->is_sampled &&

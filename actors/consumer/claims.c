@@ -10,7 +10,8 @@
 
 #define RELEASES_MAX  16u /* most releases kept for a consumer, unless workers still run them */
 #define DESCRIPTION   1200u
-/* New consumers may fill half of the table. The rest is for new releases of known consumers. */
+/* New consumers may fill half of the consumer registry. The rest is for new releases of known
+ * consumers. */
 #define NEW_BYTES_MAX (AC_CONSUMER_TABLE_BYTES / 2)
 #define REMOVE_ADVICE "remove unused ones with troupe process remove or troupe projection remove"
 
@@ -23,7 +24,8 @@ void ac_claims_remove(struct ac_consumer *consumer)
 
 /* ---- releases ---- */
 
-/* Returns the release that a Join describes. The result borrows the Join's strings. */
+/* Returns the release that a worker declares in its Join, the call that opens a consumer session.
+ * The result borrows the Join's strings. */
 static Troupe__Consumer__Release claims_release_of(const Troupe__Consumers__Join *join)
 {
 	Troupe__Consumer__Release release = TROUPE__CONSUMER__RELEASE__INIT;
@@ -94,7 +96,8 @@ const Troupe__Consumer__Release *ac_claims_current(const struct ac_consumer *con
 	return ac_newest_release(entry);
 }
 
-/* Returns the recorded release that conflicts with `claim`, or NULL if there is none. */
+/* `claim` is the release that a joining worker declares. Returns the registered release that shows
+ * the name to belong to a different consumer (see claims_clash), or NULL if there is none. */
 static const Troupe__Consumer__Release *claims_holder(
 	const Troupe__Consumer__Registration *entry, const Troupe__Consumer__Release *claim)
 {
@@ -152,7 +155,8 @@ bool ac_claims_is_of(const struct ac_consumer *consumer, const Troupe__Consumer_
 	       strcmp(entry->name, key->name) == 0 && strcmp(entry->database, key->database) == 0;
 }
 
-/* Copies the releases and the paused flag from the projection's previous generation, if any. */
+/* Copies the list of releases and the paused flag from the registry entry of the projection's
+ * previous generation, if there is one. */
 static void claims_inherit(struct ac_consumer *consumer)
 {
 	const struct ac_consumer *other, *last = NULL;
@@ -233,8 +237,9 @@ uint32_t ac_claims_count_outlets(const struct ac_consumers *host)
 	return claims_usage(host, "", NULL).outlets;
 }
 
-/* Returns true if the consumer's token has used up its share of the registry. Such a token keeps
- * fewer old releases, so that other tokens can register. */
+/* Returns true if the consumers registered with this consumer's token fill that token's fair share
+ * of the registry's bytes. Fewer of their old releases are then kept, to leave space for other
+ * tokens. */
 static bool claims_is_over_share(const struct ac_consumer *consumer)
 {
 	struct usage usage = claims_usage(consumer->host, consumer->entry->by, NULL);
@@ -249,7 +254,7 @@ uint32_t ac_claims_record(struct ac_consumer *consumer, const Troupe__Consumers_
 	if (entry->n_releases == 0) {
 		claims_inherit(consumer);
 	}
-	/* Once a rebuild's tables have become the live ones, `rebuilding` is never set again. */
+	/* The rebuild's tables have become the live ones, so clear `rebuilding` for good. */
 	if (entry->rebuilding && !join->rebuilding &&
 		(join->problem[0] == '\0' || join->outdated)) {
 		entry->rebuilding = false;
@@ -422,8 +427,9 @@ struct ac_consumer *ac_claims_admit(struct ac_consumers *host, const char *name,
 				by, name);
 			return NULL;
 		}
-		/* A worker that gets no events (it is outdated, or could not reach its database)
-		 * can do no harm, so it conflicts with no release. */
+		/* Check whether another release holds the consumer's name. A worker that gets no
+		 * events (it is outdated, or could not reach its database) can do no harm, so it is
+		 * not checked. */
 		const Troupe__Consumer__Release *holder =
 			join->outdated || (key.projection && key.database[0] == '\0')
 				? NULL

@@ -141,8 +141,9 @@ struct ac_consumer *ac_consumers_find_process(struct ac_consumers *host, const c
 
 /* ---- calls ---- */
 
-/* Hashes the name like the id of an entity, so that clients that route calls directly to shard
- * leaders also find the home shard. */
+/* Returns the consumer's home shard, whose leader serves that consumer. The name is hashed like the
+ * id of an entity, so that clients that send calls directly to shard leaders pick the same
+ * shard. */
 uint32_t ac_consumers_home_of(struct rt_bytes name, uint32_t shard_count)
 {
 	const struct ac_call call = {.in = {.type = rt_bytes_str(AC_CONSUMERS_TYPE), .id = name}};
@@ -209,7 +210,8 @@ void ac_consumers_give_up(struct ac_consumers *host)
 }
 
 /* Runs the call's handler, and returns false if the call must keep waiting. A call that may change
- * the registry first waits for a fresh read of the entries of all home shards. */
+ * the registry of consumers first waits until the registry has been read again, including the
+ * consumers that other shards serve. */
 static bool waiter_try(struct ac_consumer_waiter *waiter)
 {
 	const struct ac_consumer_verb *verb = waiter->verb;

@@ -38,11 +38,13 @@ struct ac_consumers_load {
 struct ac_consumers_options {
 	const struct ac_registry *registry;
 	struct rt_thread *thread; /* the shard thread that owns `shard` */
-	struct ac_shard *shard;   /* the Raft group: a shard, or the meta group */
+	/* the Raft group on which this instance of the service runs: a shard, or the meta group */
+	struct ac_shard *shard;
 	uint32_t shard_count;
 	const char *cluster; /* the cluster's id; borrowed */
-	uint64_t copied_ms;  /* when the node last started from a copy of its data; or 0 */
-	uint64_t seed;       /* seed for the random session ids */
+	/* When the node last started from a copy of its data directory; 0 if it never has. */
+	uint64_t copied_ms;
+	uint64_t seed; /* seed for the random session ids */
 	struct ac_consumers_load *load;
 	/* Returns false during a leadership transfer, when the shard accepts no records. */
 	bool (*is_open)(const struct ac_shard *shard);

@@ -62,8 +62,8 @@ bool ac_claims_are_saved(const struct ac_consumers *host);
 /* Returns true if the consumers are loaded and, if `fresh` is set, the stored registry of consumers
  * was read after the waiter's call arrived. Otherwise requests a read of the registry. */
 bool ac_claims_are_current(const struct ac_consumer_waiter *waiter, bool fresh);
-/* Returns the registry entry of a process manager, or NULL. The entries of other home shards are
- * only as recent as the last read. */
+/* Returns the registry entry of a process manager, or NULL. If another shard's leader serves that
+ * process manager, the entry is only as recent as the last read of the registry. */
 const Troupe__Consumer__Registration *ac_claims_find_process(
 	struct ac_consumers *host, const char *name);
 /* Discards the cached registry, because leadership has ended. */
@@ -91,7 +91,7 @@ void ac_handover_relay(struct ac_consumer_waiter *waiter);
 /* ---- claims.c ---- */
 /* Returns the number of outlets in the whole cluster, whichever shard manages them. */
 bool ac_claims_fits(const struct ac_consumer *consumer);
-/* Returns the number of outlets in all home shards. */
+/* Returns the number of outlets in the whole cluster, whichever shard manages them. */
 uint32_t ac_claims_count_outlets(const struct ac_consumers *host);
 /* Returns the consumer for a Join, and creates it if necessary. Fails the call and returns NULL if
  * the name is taken or the registry is full. */
@@ -99,7 +99,8 @@ struct ac_consumer *ac_claims_admit(struct ac_consumers *host, const char *name,
 	const Troupe__Consumers__Join *join, struct ac_call *call, bool is_first_try);
 /* Records the release of an admitted Join, and returns its number. */
 uint32_t ac_claims_record(struct ac_consumer *consumer, const Troupe__Consumers__Join *join);
-/* Returns the release that the workers run or, if no worker owns a shard, the newest release. */
+/* Returns the release of the workers to which the consumer's shards are assigned or, if no shard is
+ * assigned, the newest release. */
 const Troupe__Consumer__Release *ac_claims_current(const struct ac_consumer *consumer);
 /* Returns true if the consumer has the key's name, kind and database, in any generation. */
 bool ac_claims_is_of(const struct ac_consumer *consumer, const Troupe__Consumer__Registration *key);
@@ -124,7 +125,8 @@ void ac_consumer_session_end(struct ac_consumer_session *session, const char *wh
 /* Returns true if session `a` runs a newer release than session `b`. */
 bool ac_consumer_session_is_newer(
 	const struct ac_consumer_session *a, const struct ac_consumer_session *b);
-/* Ends the sessions whose lease has expired, distributes the shards, and opens the stream. */
+/* Ends the consumer's sessions whose lease has expired, divides the shards among the remaining
+ * workers, and starts reading the feed (ac_stream_open). */
 void ac_consumer_assign(struct ac_consumer *consumer);
 /* Responds to the polls for which there is work, and to polls that have timed out. */
 void ac_consumer_serve(struct ac_consumer *consumer);
@@ -134,7 +136,8 @@ void ac_consumer_serve(struct ac_consumer *consumer);
 /* Parses feed permissions, one on each line. The caller frees the result, which has its own copy of
  * the text. */
 struct ac_permission *ac_scope_parse(struct rt_bytes text, uint32_t *count);
-/* Returns true if the feed permissions exclude entities that the consumer has followed so far. */
+/* Returns true if `permissions`, the feed permissions of a joining worker's token, exclude entities
+ * whose events the consumer has received so far. */
 bool ac_scope_is_narrowed(const struct ac_consumer *consumer, const Troupe__Consumers__Join *join,
 	struct rt_bytes permissions);
 /* Records the feed permissions of a joining worker. Sets `scope_has_changed` in the consumer's
@@ -146,7 +149,8 @@ void ac_scope_note(struct ac_consumer *consumer, const Troupe__Consumers__Join *
 void ac_scope_reset(struct ac_consumer *consumer);
 
 /* ---- stream.c ---- */
-/* Initializes a selection from a Join's fields types, tag, json, forgets and changes. */
+/* Initializes a selection, which says what events a worker follows and may read, from the fields
+ * `types`, `tag`, `json`, `forgets` and `changes` of the worker's Join call. */
 void ac_selection_init(struct ac_selection *selection, const Troupe__Consumers__Join *join,
 	struct rt_bytes permissions);
 void ac_selection_done(struct ac_selection *selection);
@@ -154,7 +158,8 @@ bool ac_selection_equal(const struct ac_selection *a, const struct ac_selection 
 /* Opens the consumer's stream (its reader of the feed), which must be closed. In each shard,
  * reading begins at the offset in that shard's field `origin`. */
 void ac_stream_open(struct ac_consumer *consumer, const struct ac_selection *selection);
-/* Rewinds the consumer and drops all queued events. Does nothing if the stream is closed. */
+/* Closes the consumer's stream (its reader of the feed): rewinds the consumer, and drops all queued
+ * events. Does nothing if the stream is already closed. */
 void ac_stream_close(struct ac_consumer *consumer);
 /* Reads ahead in the feed, for each shard whose queue of events has capacity. */
 void ac_stream_run(struct ac_consumer *consumer);
@@ -172,16 +177,16 @@ bool ac_stream_page_end(
 void ac_stream_set_gone(struct ac_consumer *consumer, char *why);
 
 /* ---- event_readers.c ---- */
-/* Returns true if the node knows the release that wrote each queued event. Otherwise reads the
- * catalog, and wakes the consumer afterwards. */
+/* Returns true if this node's copy of the catalog has the releases that wrote the consumer's queued
+ * events. Otherwise starts a read of the catalog, and wakes the consumer afterwards. */
 bool ac_readers_are_ready(struct ac_consumer *consumer);
 
 /* ---- start_position.c ---- */
 /* Starts a search for the feed position just before the first events of `time_ms`. If that is 0,
  * searches for the end of the feed. */
 struct ac_start *ac_start_new(struct ac_consumer *consumer, uint64_t time_ms);
-/* Continues the search, and wakes the consumer after each read. Returns an offset for each shard,
- * or NULL until the search is complete. */
+/* Continues the search for a feed position that ac_start_new began, and wakes the consumer after
+ * each read. Returns an offset for each shard, or NULL until the search is complete. */
 const uint64_t *ac_start_run(struct ac_start *start);
 /* Continues the search for the consumer's start position (consumer->start), if there is one.
  * Returns true when the search has just ended; each shard's `origin` then holds the offset at which
@@ -208,8 +213,9 @@ bool ac_front_offsets(struct ac_consumer_waiter *waiter);
 bool ac_front_store_skip(struct ac_consumer_waiter *waiter);
 
 /* ---- projection.c ---- */
-/* Prepares to read the feed again: drops references to queued events, which the stream frees next,
- * and sets each shard's `origin`, the offset at which reading resumes. */
+/* Prepares the projection to read the feed again. Drops its references to the queued events, which
+ * the feed reader (stream.c) frees next, and sets each shard's `origin`, the offset at which
+ * reading resumes. */
 void ac_consumer_projection_rewind(struct ac_consumer *consumer);
 /* Adopts the position that the worker with this Join has found in the projection's database. */
 void ac_consumer_projection_set_position(
@@ -262,23 +268,26 @@ bool ac_position_rows_read(struct ac_consumers *host);
  * function has not returned. */
 const char *ac_position_rows_take(const struct ac_consumer *consumer);
 void ac_position_rows_prune(struct ac_consumers *host);
-/* Forgets the rows that were read. */
+/* Discards the subscriptions' stored positions that ac_position_rows_read has loaded into
+ * memory. */
 void ac_position_rows_unload(struct ac_consumers *host);
-/* Appends a record that sets the consumer's row or, if `position` is NULL, clears it. Returns the
- * record's offset, or 0 if the shard accepts no records now. */
+/* Appends a record that stores the subscription's position or, if `position` is NULL, deletes the
+ * stored one. Returns the record's offset, or 0 if the shard accepts no records now. */
 uint64_t ac_position_rows_write(const struct ac_consumer *consumer, const char *position);
 
 /* ---- outlet.c ---- */
 bool ac_outlet_add(struct ac_consumer_waiter *waiter);
-/* Returns the outlet with the call's name, or NULL. */
+/* Builds the Join message with which a node opens a session for the outlet. The caller owns it.
+ * `worker`, `lease_ms` and `replaces` are copied from `given`. */
 struct ac_consumer *ac_outlet_find(const struct ac_consumer_waiter *waiter);
-/* Builds an outlet's Join, which the caller owns. `given` supplies the session's fields. */
+/* Builds the Join message, with which a consumer's session begins, from an outlet's definition. The
+ * fields that describe the session come from `given`. The caller owns the result. */
 Troupe__Consumers__Join *ac_outlet_join_new(
 	const Troupe__Consumers__Outlet *outlet, const Troupe__Consumers__Join *given);
 
 /* ---- rebuild.c ---- */
-/* Advances a rebuild until it has caught up with the live tables, and may replace them. Does
- * nothing unless the consumer is a rebuild. */
+/* Drives a projection's rebuild until it has caught up with the live tables, and so is ready to
+ * replace them. Does nothing unless the consumer is a rebuild. */
 void ac_rebuild_run(struct ac_consumer *consumer);
 /* Resets a rebuild's catch-up state. Near its end a rebuild holds the live tables back at its own
  * offsets; this lets them advance freely again. */
@@ -305,7 +314,9 @@ const struct troupe_process *ac_consumers_in_node(
 	const struct ac_consumers *host, const char *name);
 
 /* ---- settle.c ---- */
-/* Performs the `verb` of a List call (consumers.proto). Returns false while the call must wait. */
+/* Handles a List call (consumers.proto) whose `verb` is "reread", which drops the events that were
+ * read ahead, or "current", which waits for subscriptions to catch up. Returns false while the call
+ * must wait. */
 bool ac_consumers_are_settled(struct ac_consumer_waiter *waiter);
 
 /* Returns true if deliveries are suspended: the consumer is paused, or must reread its events. */
@@ -326,10 +337,12 @@ bool ac_consumer_list(struct ac_consumer_waiter *waiter);
 bool ac_consumer_is_asked(
 	const struct ac_consumer *consumer, const struct ac_consumer_waiter *waiter);
 
-/* Returns true if the entry matches the kind and the database that `ask` filters by. */
+/* Returns true if a consumer's registry entry matches the kind of consumer and the database that
+ * the request `ask` filters by. */
 bool ac_registration_is_asked(
 	const Troupe__Consumer__Registration *entry, const Troupe__Consumers__Ask *ask);
-/* Fills in the fields of `out` that come from the entry and the release. Borrows their strings. */
+/* Fills in those fields of a consumer's status, `out`, that come from its registry entry and from
+ * `release`. Borrows their strings. */
 void ac_registration_describe(const Troupe__Consumer__Registration *entry,
 	const Troupe__Consumer__Release *release, Troupe__Consumers__Consumer *out);
 

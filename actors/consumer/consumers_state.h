@@ -70,16 +70,20 @@ struct ac_consumer_shard {
 	uint64_t read;         /* all events up to this offset are queued or finished */
 	uint64_t serial;       /* sequence number for the next event that is queued */
 	uint64_t exhausted_ms; /* a read that began at this Unix time reached the end of the log */
-	uint32_t mark;         /* identifies the log's history at `read` (position.h) */
-	bool reading;          /* true if the read in flight includes this shard */
+	/* the history mark of the offset `read`, which tells apart logs that have diverged after a
+	 * restore (proto/position.h) */
+	uint32_t mark;
+	bool reading; /* true if the read in flight includes this shard */
 
 	struct ac_cause_absence absence; /* used by waiting_events.c */
 
 	uint64_t stored; /* the offset saved in the projection's database */
-	uint64_t origin; /* the offset at which the stream begins when it is opened again */
+	/* the offset from which the consumer reads this shard when its feed is reopened */
+	uint64_t origin;
 
 	/* Used by projection.c. */
-	struct ac_consumer_session *busy; /* the session whose delivery includes this shard */
+	/* the worker's session whose current batch of events (delivery) includes this shard */
+	struct ac_consumer_session *busy;
 	/* While a delivery is built: the first event that is not in it. */
 	struct ac_queued_event *cursor;
 	bool building;
@@ -87,7 +91,9 @@ struct ac_consumer_shard {
 	/* for rebuild.c: the offset that a rebuild must reach next, which is where the feed ended
 	 * when this goal was set */
 	uint64_t goal;
-	uint32_t stored_mark, to_mark; /* the history marks of `stored` and `to` */
+	/* For the offsets `stored` and `to`: their history marks, which tell apart logs that have
+	 * diverged after a restore (proto/position.h). */
+	uint32_t stored_mark, to_mark;
 };
 
 struct ac_stream {
@@ -97,7 +103,9 @@ struct ac_stream {
 	bool open;
 	struct ac_request *request;
 	bool long_poll;
-	bool is_outdated;      /* the queued events must be reread once no delivery is in flight */
+	/* A sweep or an erasure may have changed the queued events, so they must be read again once
+	 * no delivery is in flight. */
+	bool is_outdated;
 	bool has_missed;       /* a sweep has removed events that were not read yet */
 	bool hurry;            /* the next read does not long-poll */
 	uint32_t only;         /* if not 0, the next read covers only the shard `only` - 1 */
@@ -122,7 +130,9 @@ struct ac_consumer_session {
 	struct rt_bytes by;
 	struct ac_selection selection;
 	uint32_t release; /* number of the worker's release */
-	uint32_t runner;  /* the token's permission hash and flags; see consumer_table.h */
+	/* hash of the permissions of the worker's token, combined with flags; see
+	 * consumer_table.h */
+	uint32_t runner;
 
 	struct ac_readers readers;
 	char *warning; /* a warning to send with the next Work */
@@ -136,8 +146,12 @@ struct ac_consumer_session {
 	struct rt_bytes work;
 	uint64_t number;
 	struct ac_consumer_waiter *action;
-	uint64_t action_ticket; /* 0 until the operator's instruction has been sent */
-	uint32_t share; /* index in consumer->owners, from 1; 0 if the worker is on standby */
+	/* Identifies the operator's instruction (`action`) to the worker; 0 until it has been
+	 * sent. */
+	uint64_t action_ticket;
+	/* The worker's place in consumer->owners, the workers that divide the shards, counted from
+	 * 1; 0 if the worker is on standby. */
+	uint32_t share;
 	/* the shard whose events go first into the next Work message for the worker */
 	uint32_t turn;
 
@@ -161,8 +175,9 @@ struct ac_consumer_session {
 	/* the worker has been told that its rebuild has caught up, or that its position does not
 	 * fit the log (stream.gone) */
 	bool told;
-	/* True if `stored` is ahead of the entry's position, because it includes deliveries that
-	 * the outlet's node has not committed yet. */
+	/* True if the shards' `stored` offsets are ahead of the position in the consumer's registry
+	 * entry, because they include deliveries that the node which runs the outlet has not
+	 * committed yet. */
 	bool provisional;
 	/* number of events in the deliveries that the outlet's node has not committed yet */
 	uint64_t uncommitted;
@@ -170,9 +185,10 @@ struct ac_consumer_session {
 
 /* The operations in which process managers and projections differ. */
 struct ac_consumer_kind {
-	/* Does the consumer's pending work, other than deliveries. */
+	/* Appends the session's next deliveries to `work`, encoded as fields of the message Work
+	 * (consumers.proto). */
 	void (*run)(struct ac_consumer *consumer);
-	/* Appends packed deliveries, as fields of a Work. */
+	/* Appends the session's deliveries to `work`, a serialized Work message for the worker. */
 	void (*deliver)(struct ac_consumer_session *session, struct pr_buffer *work);
 	void (*result)(
 		struct ac_consumer_session *session, const Troupe__Consumers__Result *result);
@@ -189,7 +205,8 @@ struct ac_consumer {
 	Troupe__Consumer__Registration *entry;
 	bool dirty;   /* `entry` differs from what the registry has stored */
 	bool removed; /* the consumer is freed once the registry has deleted its entry */
-	/* Hashes of the entry as stored in the registry, and as last sent to it; 0 for no row. */
+	/* Hashes of `entry` as the registry has stored it, and as it was last sent to the registry.
+	 * 0 stands for an absent entry. */
 	uint64_t stored_hash, sent_hash;
 	bool awake;
 	/* A worker has joined since the last pass, so failed events are retried at once. */
@@ -208,8 +225,8 @@ struct ac_consumer {
 	 * release can change which events it gets; 0 if it is not waiting. */
 	struct ac_consumer_session *owners[AC_CONSUMER_SESSIONS_MAX];
 	uint32_t owner_count;
-	/* When deliveries began to drain for a change of the selection; 0 if they are not
-	 * draining. */
+	/* When the consumer began to wait for its deliveries in flight to finish, so that a new
+	 * release can change which events it gets; 0 if it is not waiting. */
 	uint64_t draining_ms;
 
 	/* handles the calls for a process manager (front.h); NULL for other consumers */
@@ -255,8 +272,9 @@ struct ac_consumer {
 		 * `written_offset`, which may not be committed yet. */
 		char *saved, *written;
 		uint64_t written_offset;
-		bool connected;                    /* the last delivery has succeeded */
-		Troupe__Consumers__Outlet *outlet; /* the entry's outlet, unpacked; or NULL */
+		bool connected; /* the last delivery has succeeded */
+		/* the outlet's settings, unpacked from the consumer's registry entry; or NULL */
+		Troupe__Consumers__Outlet *outlet;
 	} subscription;
 };
 
@@ -272,15 +290,17 @@ struct ac_consumer_waiter {
 	uint64_t number;
 	bool relayed;   /* for handover.c: this Report call was forwarded to the meta group */
 	uint32_t stage; /* the handler's own state; starts at 0 */
-	bool probe;     /* for wait.c: the checkpoint was read since the feed was last read */
-	bool finished;  /* the call's response is set */
+	/* For wait.c: the process manager's stored progress has been read, so the next step checks
+	 * the feed for an event that it follows. */
+	bool probe;
+	bool finished; /* the call's response is set */
 	struct ac_consumers *host;
 	struct ac_request *request;
 	uint64_t again_ms, goal;
 	uint64_t until_ms; /* when a Wait times out */
 	uint64_t serial;   /* see ac_front_serial */
-	/* The status that this call gathers from all shards (survey.h), as for a process manager in
-	 * a C module; or NULL. */
+	/* The status of a process manager, such as one in a C module, that this call gathers from
+	 * all shards (survey.h); or NULL. */
 	struct ac_survey *survey;
 	char *why; /* why a Wait call cannot finish yet, as a run engine has reported it; or NULL */
 	/* The session that carries out the operator's instruction. */
@@ -324,9 +344,11 @@ struct ac_consumers {
 		/* How many calls had been received (`calls`) when a read of the registry began:
 		 * `reading` for the read in flight, and `read` for the last successful one. */
 		uint64_t reading, read;
-		bool wanted;   /* a read of the stored registry has been requested */
-		bool has_read; /* the last request was a read, so a save comes next */
-		/* The entries of consumers whose home is another shard. */
+		bool wanted; /* a read of the stored registry has been requested */
+		/* the last request to the registry was a read; reads and saves alternate, so a
+		 * pending save goes next */
+		bool has_read;
+		/* The registry entries of the consumers that another shard's leader serves. */
 		Troupe__Consumer__Registration **others;
 		size_t other_count;
 	} registry;

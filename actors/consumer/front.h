@@ -37,7 +37,9 @@ struct ac_front {
 	 * manager's position; valid only if `sum_known` is set. */
 	uint64_t stored_sum;
 	bool sum_known;
-	uint64_t foreign_ms; /* when a worker that reads the feed itself last saved progress */
+	/* When progress was last seen from a worker that reads the feed itself instead of getting
+	 * runs from the engines; 0 if never. */
+	uint64_t foreign_ms;
 
 	/* Used by front_start.c. */
 	/* The process manager's name is new, and has either got a start position or is suspected of
@@ -56,15 +58,16 @@ struct ac_front {
 	struct ac_survey *after;
 };
 
-/* Returns true while process managers wait for the feature `runs`. */
+/* Returns true while process managers cannot run because the cluster has not enabled the feature
+ * `runs`. */
 static inline bool ac_front_is_gated(const struct ac_consumers *host)
 {
 	return !ac_feature_is_on(host->options.registry, AC_FEATURE_RUNS);
 }
 
-/* Returns the serial number that tells a survey (a status request to all run engines) how recent
- * its results must be for this call. It stays the same until the handler sets waiter->serial to
- * 0. */
+/* Returns the serial number to pass to a survey (a status request to all run engines), so that this
+ * call accepts only responses to requests sent from now on. Later calls of this function return the
+ * same number, until the call's handler sets waiter->serial to 0. */
 static inline uint64_t ac_front_serial(struct ac_consumer_waiter *waiter)
 {
 	if (waiter->serial == 0) {
@@ -74,10 +77,11 @@ static inline uint64_t ac_front_serial(struct ac_consumer_waiter *waiter)
 }
 
 /* ---- front.c ---- */
-/* Returns the status that is gathered from the run engines for this consumer. If the registration
- * has changed, makes the engines reload it. */
+/* Returns the status that is gathered from the run engines for this consumer. If the consumer's
+ * registry entry has changed, makes the engines reload that entry. */
 struct ac_survey *ac_front_survey(struct ac_consumer *consumer);
-/* Saves the start position (each shard's `origin`) in the entity process/NAME. */
+/* Saves a process manager's start position (`origin`, the start offset in each shard) in the entity
+ * process/NAME. */
 void ac_front_save_origin(
 	struct ac_consumer *consumer, struct ac_request **slot, ac_request_done *done, void *owner);
 
@@ -104,8 +108,9 @@ const Troupe__Runs__Run *ac_front_stopped_run(const struct ac_consumer *consumer
 bool ac_front_is_module(const struct ac_consumer_waiter *waiter);
 
 /* ---- front_calls.c ---- */
-/* The functions below handle calls whose SHARD:OFFSET values wait.c or operator.c has parsed. For a
- * process manager in a C module, pass NULL as the `consumer` of ac_front_wait. */
+/* The functions below handle calls about a process manager, after wait.c or operator.c has parsed
+ * the SHARD:OFFSET values in the call. For a process manager in a C module, pass NULL as the
+ * `consumer` of ac_front_wait. */
 bool ac_front_wait(struct ac_consumer_waiter *waiter, struct ac_consumer *consumer, bool before);
 /* Gathers the named process manager's status from all engines in waiter->survey, and returns true
  * once all shards have responded. Fails the call, and sets waiter->finished, if a shard does not

@@ -6,7 +6,8 @@
 #include "actors/entity/entity.h"
 #include "actors/entity/reply.h"
 
-#define WAIT_CALL_MS 5000u /* longest Wait at an engine; well below the request timeout */
+/* longest time that one Wait call stays pending at a run engine; well below the request timeout */
+#define WAIT_CALL_MS 5000u
 #define RETRY_MS     50u
 #define EXPLAIN_MS   500u  /* extra time that a timed-out Wait allows for learning the reason */
 #define COMPLETE_MS  4000u /* how long a call waits for an unreachable shard */
@@ -30,8 +31,8 @@ void ac_front_pass_on(struct ac_consumer_waiter *waiter, const char *verb,
 	calls_ask_engine(waiter, in, place.shard, &ask, done);
 }
 
-/* Returns true once all shards have responded. Fails the call, and sets waiter->finished, if one
- * does not. */
+/* Returns true once all shards have reported the process manager's progress. If a shard is still
+ * failing after COMPLETE_MS, fails the call and sets waiter->finished. */
 static bool calls_survey_all(struct ac_consumer_waiter *waiter, struct ac_survey *survey)
 {
 	if (!survey->stored_only && ac_survey_is_complete(survey, ac_front_serial(waiter))) {
@@ -78,7 +79,8 @@ static void wait_answered(void *owner, const struct ac_call *call)
 	ac_consumers_wake(waiter->host);
 }
 
-/* Fails a Wait with TIMEOUT, and with the engine's reason why this one event is unfinished. */
+/* Fails a Wait call with TIMEOUT. The error names the first awaited offset, and gives the run
+ * engine's reason why the process manager has not finished its event. */
 static bool wait_fail(struct ac_consumer_waiter *waiter, struct ac_consumer *consumer)
 {
 	struct pr_shard_offset place = waiter->places->at[0];

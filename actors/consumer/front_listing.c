@@ -13,7 +13,8 @@
 /* A process manager's status, summed over the run engines of all shard threads. */
 struct totals {
 	Troupe__Consumers__Consumer sums;
-	char *error, *problem;         /* as reported by any one engine, or NULL */
+	/* any one engine's latest run error, and its reason for making no progress; or NULL */
+	char *error, *problem;
 	uint32_t missed, first_missed; /* count of unreachable shards, and the first one */
 	uint64_t missed_ms;            /* the longest time for which a shard has been unreachable */
 };
@@ -210,8 +211,8 @@ static char *front_position(const struct ac_survey *survey, struct rt_arena *are
 	return text;
 }
 
-/* Sets the listed error. The reason of a stopped run takes precedence over the problems of threads
- * and shards. */
+/* Sets the error that the list of consumers shows for this consumer. The reason why a run has
+ * stopped takes precedence over the problems of threads and shards. */
 static void front_add_error(const struct ac_consumer *consumer, const struct totals *totals,
 	Troupe__Consumers__Consumer *out, struct rt_arena *arena)
 {

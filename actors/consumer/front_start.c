@@ -280,8 +280,9 @@ static bool start_refuse_again(struct ac_consumer_waiter *waiter)
 		"cannot start %s: it has started already", waiter->name);
 }
 
-/* Fails the call and returns true if a successor cannot start at the checkpoints of `old`, because
- * `old` still runs, has unfinished runs, or has no progress. */
+/* A new process manager can start at the checkpoints of another one, `old`. Fails the call and
+ * returns true if that is not possible, because `old` is still running, has unfinished runs, or has
+ * made no progress. */
 static bool start_refuse_after(struct ac_consumer_waiter *waiter, const struct ac_survey *old)
 {
 	const Troupe__Runs__WorkerStatus *worker = ac_survey_any_worker(old);
@@ -323,8 +324,9 @@ static bool start_refuse_after(struct ac_consumer_waiter *waiter, const struct a
 				   waiter->name, old->name);
 }
 
-/* Handles `start --after`. Returns true if the call has failed. Advances the waiter's stage once
- * the predecessor's checkpoints are known. */
+/* Handles `start --after NAME`, which starts this process manager at the checkpoints of the process
+ * manager NAME. Returns true if the call has failed. Advances waiter->stage once those checkpoints
+ * are known. */
 static bool start_after(struct ac_consumer *consumer, struct ac_consumer_waiter *waiter)
 {
 	const Troupe__Consumers__Ask *ask = waiter->message;

@@ -74,8 +74,9 @@ static void handover_end_sessions(struct ac_consumer *consumer)
 	}
 }
 
-/* Ends a consumer's sessions in the meta group, and marks a subscription as moved to its home
- * shard. Returns false while a delivery or a save of the registry entry must still finish. */
+/* Ends a consumer's sessions on the meta group's leader, and marks a subscription as moved to its
+ * home shard (the shard that serves it from now on). Returns false while a delivery or a save of
+ * the registry entry must still finish. */
 static bool handover_release(struct ac_consumer *consumer)
 {
 	const struct ac_consumers *host = consumer->host;

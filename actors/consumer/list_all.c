@@ -12,7 +12,8 @@
 #include "runtime/base/container.h"
 #include "runtime/base/text.h"
 
-/* The timeout for the home shards is half of the call's remaining time, and at most this. */
+/* The longest wait for the shards that serve the consumers (their home shards). The wait is also
+ * limited to half of the call's remaining time. */
 #define PATIENCE_MS 2000u
 
 struct list_home {

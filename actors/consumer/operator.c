@@ -112,7 +112,7 @@ bool ac_consumer_remove(struct ac_consumer_waiter *waiter)
 /* The stages of an operator's call to skip a process manager's event, or to continue its run. */
 enum {
 	STAGE_NEW,
-	STAGE_ENGINE, /* waiting for the leader of the event's shard */
+	STAGE_ENGINE, /* waiting for the run engine on the leader of the event's shard to respond */
 	/* the operator's instruction must be stored, in case no run engine handles the event */
 	STAGE_STORING,
 	STAGE_LISTING
@@ -237,8 +237,9 @@ static void operator_engine_answered(void *owner, const struct ac_call *call)
 	ac_consumers_wake(waiter->host);
 }
 
-/* Finds the event that the call is for, and forwards the call to the event's engine, if any.
- * Returns false while waiting for the engine, or after a failure, which sets waiter->finished. */
+/* Finds the event that the operator's call is for, and forwards the call to the run engine of that
+ * event's shard, if engines drive this consumer. Returns false while waiting for the engine, or
+ * after a failure, which sets waiter->finished. */
 static bool operator_pass_on(
 	struct ac_consumer_waiter *waiter, struct ac_consumer *consumer, const char *verb)
 {
@@ -295,7 +296,8 @@ bool ac_consumer_skip(struct ac_consumer_waiter *waiter)
 {
 	const Troupe__Consumers__Ask *ask = waiter->message;
 	struct ac_consumer *consumer = ac_consumers_find_process(waiter->host, waiter->name);
-	if (waiter->stage == STAGE_LISTING) { /* Wait until the listing reflects the skip. */
+	/* The skip is being stored. Wait for that, and then respond with the list of consumers. */
+	if (waiter->stage == STAGE_LISTING) {
 		return waiter->request == NULL && ac_consumer_list(waiter);
 	}
 	if (waiter->stage == STAGE_NEW && strcmp(ask->kind, "process") != 0 &&
@@ -372,8 +374,9 @@ static bool operator_is_better(
 	return best->join->rebuilding && !session->join->rebuilding;
 }
 
-/* Returns the session that is to carry out the instruction. Fails the call and returns NULL unless
- * the call matches exactly one database that has workers. */
+/* Returns the worker's session that is to carry out an operator's instruction to a projection, such
+ * as a rebuild. Fails the call and returns NULL unless the call selects exactly one of the
+ * projection's databases that have workers. */
 static struct ac_consumer_session *operator_choose(const struct ac_consumer_waiter *waiter)
 {
 	struct ac_consumer_session *session, *best = NULL;

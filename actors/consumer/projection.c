@@ -53,7 +53,7 @@ void ac_consumer_projection_rewind(struct ac_consumer *consumer)
 	ac_rebuild_reset(consumer);
 }
 
-/* A position that a worker has found in its database. */
+/* A feed position that a projection's worker has read from the view's database. */
 struct projection_position {
 	uint64_t *offsets;
 	uint32_t *marks;
@@ -145,7 +145,8 @@ static void projection_store(
 	}
 	shard->stored = offset;
 	shard->stored_mark = mark;
-	if (offset > shard->read) { /* The stream need not read these events. */
+	/* These events are already applied, so skip them when reading the feed. */
+	if (offset > shard->read) {
 		shard->read = offset;
 		shard->mark = mark;
 	}
@@ -176,7 +177,8 @@ static void projection_run(struct ac_consumer *consumer)
 
 /* ---- building a delivery ---- */
 
-/* Returns the failing event in the record that begins with `first`, or NULL. */
+/* Returns the first event that the projection has failed to apply, among the queued events of the
+ * record that begins with `first`; or NULL. */
 static const struct ac_queued_event *projection_failing_in(const struct ac_queued_event *first)
 {
 	for (const struct ac_queued_event *pending = first;
@@ -276,9 +278,9 @@ static void projection_take_events(struct ac_consumer_session *session)
 	}
 }
 
-/* Selects the shards for a delivery, and returns their number. A projection that starts after the
- * beginning stores its first position for all shards in one transaction, because a shard left at 0
- * would mean "from the beginning". */
+/* Selects the shards for a delivery, and returns their number. A projection that starts later than
+ * the feed's beginning first gets all shards, so that it stores its whole start position in one
+ * transaction: a shard left at offset 0 would mean "from the beginning". */
 static uint32_t projection_begin(struct ac_consumer_session *session)
 {
 	struct ac_consumer *consumer = session->consumer;
@@ -387,7 +389,8 @@ static void projection_deliver(struct ac_consumer_session *session, struct pr_bu
 		return;
 	}
 	consumer->projection.ceiling = ac_rebuild_ceiling(consumer);
-	/* Retries and other events take turns, so that neither starves the other. */
+	/* Alternate between retrying a failed record and delivering other events, so neither
+	 * starves. */
 	session->retried = projection_take_retry(session);
 	if (!session->retried) {
 		projection_take_events(session);

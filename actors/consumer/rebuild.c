@@ -1,11 +1,12 @@
 /*
  * rebuild.c - decides when a projection's new tables may replace the live ones.
  *
- * In each round a rebuild reads up to the current end of the feed, until a round is short. The swap
- * must not take rows away from readers, so from then on the live tables get only events that the
- * rebuild has committed. One more round takes the rebuild past every event that the live tables got
- * before, even through a worker that died before it reported. Then the rebuild has caught up, and
- * stays ahead.
+ * A rebuild catches up in rounds. In each round it reads up to where the feed ended when the round
+ * began. Once a round takes less than SHORT_ROUND_MS, the live tables are held back: they get only
+ * events that the rebuild has committed, because the swap must not take rows away from readers.
+ * One more round takes the rebuild past every event that the live tables got before, including
+ * events that a worker applied but never reported because it died. Then the rebuild has caught up,
+ * and stays ahead.
  *
  * Failure: a rebuild that fails, stalls or loses its workers stops holding the live tables back,
  *          and begins its rounds again.
@@ -13,8 +14,8 @@
 #include "actors/consumer/consumers_core.h"
 
 #define SHORT_ROUND_MS 1000u
-/* After this many slow rounds of chasing the feed's end, a rebuild is treated as close to it
- * anyway. */
+/* In each round a rebuild reads up to where the feed ended when that round began. After this many
+ * rounds that took longer than SHORT_ROUND_MS, it is treated as close to the end anyway. */
 #define ROUNDS_MAX     10u
 
 void ac_rebuild_reset(struct ac_consumer *consumer)

@@ -301,7 +301,8 @@ bool ac_claims_are_saved(const struct ac_consumers *host)
 
 /* ---- life cycle ---- */
 
-/* Alternates reads and saves, so that a save that keeps failing does not block Joins. */
+/* Alternates between reading the registry of consumers and saving changed entries, so that a save
+ * that keeps failing does not block workers' Join calls, which wait for a read. */
 void ac_claims_run(struct ac_consumers *host)
 {
 	if (host->registry.request != NULL || ac_consumers_now_ms(host) < host->registry.retry_ms) {

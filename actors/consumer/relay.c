@@ -10,10 +10,12 @@
 #define LEASE_MS   3000u
 #define POLL_MS    1000u
 #define CALL_MS    2000u
-#define OPEN_MS    1000u /* how long a Join waits for a shard without a leader */
+/* How long the response to a worker's Join is held back for a shard that has no leader. */
+#define OPEN_MS    1000u
 #define RETRY_MS   50u
 #define DENIED_MS  1000u
-#define SEND_BYTES (AC_RUNS_PAYLOAD_MAX - 64u) /* limit on the messages in one Send */
+/* most bytes of messages in one Send call to a run engine */
+#define SEND_BYTES (AC_RUNS_PAYLOAD_MAX - 64u)
 
 enum {
 	SEND_MESSAGE = 3,
@@ -92,9 +94,9 @@ static void link_free(struct ac_relay_link *link)
 	free(link);
 }
 
-/* Moves link->target to the next shard that the link's engine leads. Calls reach an engine only
- * through a shard, and the current one may have lost its leader. Returns false if the link has no
- * shard left. */
+/* Moves link->target to the next shard that the link's engine leads. A call reaches an engine only
+ * by being addressed to one of its shards, and the current target may have lost its leader. Returns
+ * false if the link has no shard left. */
 static bool link_turn(struct ac_relay_link *link)
 {
 	uint32_t count = relay_shard_count(link->relay);
@@ -267,8 +269,8 @@ static void relay_take_opened(struct ac_relay_shard *shard, const Troupe__Runs__
 			.needed = relay->leaving || relay->leave ? ++relay->changes : 0};
 		LIST_INSERT_HEAD(&relay->links, link, in_relay);
 	} else if (link == NULL || shard->moves != relay->moves) {
-		/* The session has ended, or a Poll has meanwhile brought a newer list of its
-		 * shards. */
+		/* The engine's session has ended, or shards have moved between engines since the
+		 * Open call was sent, so its list of shards is outdated. */
 		return;
 	}
 	link_add_shards(link, opened->shards, opened->n_shards);

@@ -29,8 +29,10 @@
  * delays the responses to the other calls in the worker's batch. */
 #define ANSWER_MS    500u
 #define BUSY_MS      20u
-#define EARLY_MS     5000u /* how long a command waits for commands with lower numbers */
-/* How long a delivery whose shard has changed leaders waits for the new leader to START its run. */
+/* How long a run's command that arrives out of order waits for the commands numbered before it. */
+#define EARLY_MS     5000u
+/* After a shard's leader has changed: how long a delivery waits for the new leader's engine to send
+ * START for the delivery's run. */
 #define DETACHED_MS  5000u
 #define KEY_MAX      64u
 #define IS_OVER      "the delivery is over: its event was reported, skipped or finished elsewhere"
@@ -48,11 +50,13 @@ enum {
 /* One operation of a run: a command or a recorded step. */
 struct op {
 	TAILQ_ENTRY(op) in_waiting;
-	struct ac_call *call; /* a Step or a Record that waits for the engine, or NULL */
+	/* The worker's Step or Record call (consumers.proto) that waits for the run engine, or
+	 * NULL. */
+	struct ac_call *call;
 	uint64_t call_ms;
 	uint32_t index, number; /* ToNode.op, and Step.number */
 	bool is_command;
-	bool recording; /* `call` is a Record */
+	bool recording; /* `call` is a Record call, by which the worker reports a step's result */
 	uint64_t name_hash;
 	/* the operation's packed ToNode message, without its field `run`; empty if not kept for
 	 * resending */
@@ -60,7 +64,7 @@ struct op {
 	uint32_t attempt; /* the attempt that the engine last started; 0 if none */
 	uint32_t key_size;
 	char key[KEY_MAX + 1];
-	struct rt_bytes result; /* the recorded result, once the engine has sent it */
+	struct rt_bytes result; /* the step's stored result, once the engine has sent it */
 };
 
 struct delivery {
@@ -78,10 +82,14 @@ struct delivery {
 	uint64_t offset;
 	struct rt_bytes events; /* freed once sent to the worker */
 	size_t size;
-	char *refusal; /* if set, the run is gone, and every call is refused with this text */
+	/* if set, the run is gone, and the worker's calls about this delivery are refused with this
+	 * text */
+	char *refusal;
 	/* a newer delivery of the same event, which waits for this delivery's result */
 	struct delivery *retry;
-	uint64_t detached_ms; /* when a new leader of the shard was first seen; else 0 */
+	/* When the delivery was first found to have no run at its shard's new leader, or 0.
+	 * DETACHED_MS later, its calls are refused. */
+	uint64_t detached_ms;
 	/* when a command began to wait for the run's commands with lower numbers; else 0 */
 	uint64_t early_ms;
 	struct op **ops;
@@ -154,8 +162,8 @@ static void op_settle(struct ac_relay *relay, struct op *op)
 	op_answer(relay, op);
 }
 
-/* Makes the waiter's call the operation's pending call. An earlier pending call is failed, because
- * the worker has abandoned it. */
+/* Takes the worker's call from `waiter`, and holds it in op->call until the operation can respond
+ * to it. A call that was held there before is failed, because the worker has abandoned it. */
 static void op_wait(
 	struct ac_relay *relay, struct op *op, struct ac_consumer_waiter *waiter, bool recording)
 {
@@ -380,8 +388,9 @@ static void delivery_halt(struct delivery *delivery, const char *why)
 	delivery_tell(delivery, &halt);
 }
 
-/* Handles an ATTEMPT or OUTCOME message from the engine. If a command already has an outcome, the
- * worker still sends it again, and gets the same response from the target entity. */
+/* Handles an ATTEMPT or OUTCOME message from the engine. A worker with an older package resends
+ * even a command whose outcome is stored; the target entity deduplicates it, and returns the same
+ * response. */
 static void delivery_take_news(struct delivery *delivery, const Troupe__Runs__ToWorker *message)
 {
 	static const char unknown[] =
@@ -549,10 +558,10 @@ static struct op *delivery_find_op(
 	return NULL;
 }
 
-/* Admits commands in the order of the worker's numbers. The engine derives command ids from the
- * order of arrival, and older nodes derived them from these numbers, so unchanged code keeps its
- * ids. Fails the call with BUSY and returns false while a lower number is missing, for up to
- * EARLY_MS. */
+/* Passes a run's commands on in the order in which the worker numbered them. Older nodes derived
+ * command ids from these numbers, and the run engine derives them from the order of arrival, so
+ * this keeps the ids the same. While a lower number is missing, for up to EARLY_MS, fails the call
+ * with BUSY and returns false. */
 static bool delivery_admit_command(struct delivery *delivery, uint32_t number, struct ac_call *call)
 {
 	uint64_t now = ac_consumers_now_ms(relay_host(delivery->relay));
@@ -589,9 +598,10 @@ static bool delivery_admit_step(
 	return true;
 }
 
-/* Adds an operation to the delivery, and sends it to the engine. The worker may have started it
- * after something that the run does not record, such as a plain timer, so it gets FLAG_FOREIGN
- * (runs.proto), which makes a replay wait for it. */
+/* Adds a command or step of the worker to the delivery, and sends it to the run engine. The worker
+ * may have started this operation after something that the run does not record, such as a timer of
+ * its own. So the operation gets FLAG_FOREIGN (runs.proto), which makes a replay wait until the
+ * function requests it again. */
 static struct op *delivery_add_op(struct delivery *delivery, const Troupe__Consumers__Step *step)
 {
 	struct ac_relay_deliveries *all = delivery->relay->deliveries;

@@ -17,9 +17,11 @@
 #define CLOCK_SLACK_MS 60000u /* how far a start time may lie in the future */
 #define LEAVE_MS       1000u  /* how long a leaving worker waits for its progress to be saved */
 #define RELAY_MS       250u   /* how long a Report waits for the run engines to acknowledge it */
-#define GATE_MS        2000u  /* how long a Join waits for the feature `runs` */
+/* how long a worker's Join call waits for the cluster to enable the feature `runs` */
+#define GATE_MS        2000u
 #define SESSION_BITS   53u
-#define WORK_ORDER     3u /* field number in the Work message */
+/* protobuf field number of an operator's instruction (Order) in the Work message */
+#define WORK_ORDER     3u
 
 static void session_renew(struct ac_consumer_session *session)
 {
@@ -229,8 +231,8 @@ static bool join_has_writer(const struct ac_consumer *consumer)
 }
 
 /* Returns false until the consumer's starting position is known. If other workers are running, the
- * position in a Join may be outdated, and is ignored. If it was current after all, the first
- * delivery fails as STALE, which corrects the position. */
+ * position in a Join may be outdated, and is ignored. If it was current after all, the worker
+ * answers the first delivery with STALE and its stored position, which the node then adopts. */
 static bool join_is_positioned(struct ac_consumer *consumer, struct ac_consumer_waiter *waiter)
 {
 	const Troupe__Consumers__Join *join = waiter->message;
@@ -278,7 +280,8 @@ static void join_reply_for_engines(
 	ac_reply_message(waiter->call, &joined.base);
 	if (session != NULL) {
 		if (joined.warning[0] != '\0') {
-			/* An older worker (relay.h) logs only the warnings that a Poll returns. */
+			/* A worker with an older package (relay.h) logs only the warnings that a
+			 * Poll returns, so keep this one for its next Poll. */
 			ac_consumers_keep_text(&session->warning, rt_bytes_str(joined.warning));
 		}
 		ac_relay_open(session, waiter->call);
@@ -427,7 +430,7 @@ static bool session_has_delivery(const struct ac_consumer *consumer)
 	return session != NULL;
 }
 
-/* Opens the stream of a consumer without workers, so that its lag is still known. */
+/* Starts reading the feed for a consumer that has no workers, so that its lag is still known. */
 static void session_open_idle_stream(struct ac_consumer *consumer)
 {
 	const Troupe__Consumer__Release *release = ac_claims_current(consumer);
@@ -441,9 +444,10 @@ static void session_open_idle_stream(struct ac_consumer *consumer)
 	ac_selection_done(&selection);
 }
 
-/* Chooses the sessions that share the shards. A worker whose database fails gets no shards during
- * its backoff, so that the others continue. An outlet has a single owner: the first session in the
- * list, whose order projection.c maintains. */
+/* Chooses the workers' sessions among which the consumer's shards are divided. A worker whose
+ * database has failed gets no shards during its backoff, so that the other workers continue. All
+ * shards of an outlet go to one session: the first in consumer->sessions, whose order projection.c
+ * maintains. */
 static void session_share_out(struct ac_consumer *consumer, const struct ac_consumer_session *best)
 {
 	uint64_t now = ac_consumers_now_ms(consumer->host);
@@ -590,7 +594,8 @@ bool ac_consumer_poll(struct ac_consumer_waiter *waiter)
 	}
 	if (!rt_bytes_equal(session->selection.permissions,
 		    session_permissions(session->consumer, &waiter->call->in))) {
-		/* The token of this name now has other permissions than at the Join. */
+		/* The permissions of the worker's token have changed since its Join opened the
+		 * session. */
 		return session_fail_ended(waiter->call);
 	}
 	if (session->poll != NULL) {
@@ -682,7 +687,8 @@ bool ac_consumer_report(struct ac_consumer_waiter *waiter)
 
 /* ---- Step and Record ---- */
 
-/* Returns the session of a process manager's worker. Otherwise fails the call, and returns NULL. */
+/* Returns the session with this id if it belongs to a process manager's worker. Otherwise fails the
+ * call, and returns NULL. */
 static struct ac_consumer_session *session_find_relayed(
 	struct ac_consumer_waiter *waiter, uint64_t id)
 {

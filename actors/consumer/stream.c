@@ -19,8 +19,9 @@
 #define STREAM_BYTES      (8u << 20)
 #define NODE_BYTES        (64u << 20)
 #define PAGE_BYTES        (512u * 1024u)
-#define OUTLET_PAGE_BYTES (2u << 20)    /* larger pages need fewer seeks to catch up */
-#define SMALL_PAGE_BYTES  (16u * 1024u) /* while STREAM_BYTES or NODE_BYTES is exceeded */
+#define OUTLET_PAGE_BYTES (2u << 20) /* larger pages need fewer seeks to catch up */
+/* the size of a feed page while the queued events exceed STREAM_BYTES or NODE_BYTES */
+#define SMALL_PAGE_BYTES  (16u * 1024u)
 /* The long poll is short: the position moves past filtered-out events only when it returns. */
 #define WAIT_MS           250u
 #define HURRY_MS          5u
@@ -104,7 +105,8 @@ static void stream_add(
 	struct ac_consumer_shard *shard = &consumer->shards[pending->event.shard];
 	pending->size = (uint32_t)item.size;
 	pending->serial = shard->serial++;
-	/* If the marks at the page's start and end differ, the event's mark is unknown (0). */
+	/* If the shard's history marks (proto/position.h) at the page's start and end differ, it is
+	 * unknown which of them applies to the event, so it gets 0. */
 	pending->mark = shard->mark == marks[pending->event.shard] ? shard->mark : 0;
 	TAILQ_INSERT_TAIL(&shard->queue, pending, in_shard);
 	consumer->stream.count++;

@@ -7,7 +7,8 @@
 #include "actors/system/run_rows.h"
 #include "proto/validate.h"
 
-#define ASK_MS   1000u /* timeout after which a shard without a leader counts as failing */
+/* timeout of a query to one shard's engine; a shard without a leader then counts as failing */
+#define ASK_MS   1000u
 #define RETRY_MS 100u
 
 void ac_engine_call(const struct ac_request_port *port, struct ac_request **slot, uint32_t shard,
@@ -140,8 +141,9 @@ static void survey_take_status(void *owner, const struct ac_call *call)
 
 /* ---- calls ---- */
 
-/* Returns false if no shard can have runs of this process manager. The entity process/NAME then
- * stores all its progress. */
+/* Returns true if the shards' run engines must be asked for the process manager's status. Returns
+ * false if no shard can have runs of it; the built-in entity process/NAME then stores all its
+ * progress. */
 static bool survey_asks_shards(const struct ac_survey *survey)
 {
 	return !survey->stored_only &&

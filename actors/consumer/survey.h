@@ -14,7 +14,8 @@
 #include "actors/consumer/consumers_core.h"
 #include "proto/runs.pb-c.h"
 
-/* One source that the survey queries: a shard, or the entity process/NAME. */
+/* One place that is asked about a process manager's progress: a shard, or the entity
+ * process/NAME. */
 struct ac_survey_source {
 	struct ac_survey *survey;
 	struct ac_request *request;
@@ -36,15 +37,18 @@ struct ac_survey_source {
 
 struct ac_survey {
 	struct ac_consumers *host;
-	struct ac_consumer *owner; /* woken after each response; if NULL, the host is woken */
+	/* the consumer to wake after each response; if NULL, the consumer service is woken */
+	struct ac_consumer *owner;
 	char name[PR_ID_MAX + 1];
 	/* the highest serial number (ac_survey_serial) for which a caller awaits responses */
 	uint64_t wanted;
 	/* A run engine whose last response is older than this serial number (ac_survey_serial) is
 	 * told to reload the registry of consumers. */
 	uint64_t reload;
-	bool stored_only; /* query only process/NAME: the name is not registered yet */
-	char *error;      /* the last error from a shard */
+	/* the process manager is not registered yet, so query only the entity process/NAME, and not
+	 * the shards */
+	bool stored_only;
+	char *error; /* the last error from a shard */
 
 	struct ac_survey_source stored;
 	Troupe__Process__Progress *progress; /* the state of process/NAME; NULL until read */
@@ -59,15 +63,18 @@ struct ac_survey *ac_survey_new(
 	struct ac_consumers *host, struct ac_consumer *owner, const char *name);
 void ac_survey_free(struct ac_survey **survey); /* sets *survey to NULL; it may already be NULL */
 
-/* Returns a new serial number, higher than that of every survey call so far. */
+/* Returns a new serial number, higher than that of every status request that a survey has sent to
+ * the run engines so far. */
 static inline uint64_t ac_survey_serial(struct ac_consumers *host)
 {
 	return ++host->surveys;
 }
 
-/* Sends the queries that are due. */
+/* Returns true if all sources, the entity process/NAME and each shard's run engine, have responded
+ * since ac_survey_serial returned `serial`. Otherwise queries those that have not. */
 void ac_survey_run(struct ac_survey *survey);
-/* Returns true if all sources have responded since `serial`. Otherwise queries the others. */
+/* Returns true if every run engine, and the entity process/NAME, has responded to a query sent
+ * after `serial` (from ac_survey_serial). Otherwise queries those that have not. */
 bool ac_survey_is_complete(struct ac_survey *survey, uint64_t serial);
 /* Like ac_survey_is_complete, but does not wait for a source, such as a run engine, whose last call
  * has failed. */

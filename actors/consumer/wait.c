@@ -43,7 +43,8 @@ bool ac_front_is_module(const struct ac_consumer_waiter *waiter)
 	return process != NULL && ac_process_has_runs(waiter->host->options.registry, process);
 }
 
-/* Returns true if the Wait names a feed position, which includes all earlier events too. */
+/* Returns true if the Wait call names a feed position, and not just single records. It then waits
+ * for all events up to that position. */
 static bool wait_is_for_all_before(const struct ac_consumer_waiter *waiter)
 {
 	const Troupe__Consumers__Wait *wait = waiter->message;
@@ -106,8 +107,8 @@ static void wait_probed(void *owner, const struct ac_call *call)
 	free(offsets);
 }
 
-/* Reads the feed to check whether the first awaited offset has an event that the process manager
- * follows. */
+/* Reads the feed to check whether the first offset that the Wait call names has an event that the
+ * process manager subscribes to. */
 static void wait_probe(struct ac_consumer_waiter *waiter, const struct troupe_process *process)
 {
 	struct pr_shard_offset after = waiter->places->at[0];

@@ -56,8 +56,9 @@ static bool waiting_is_missing(void *arg, struct pr_shard_offset cause, uint64_t
 		consumer->projection.probe_ms = now + PROBE_MS;
 		waiting_ask_leader(consumer, cause);
 	} else if (may_probe && TAILQ_EMPTY(&shard->queue)) {
-		/* Read only the shard of the event that is waited for: under load, a read of all
-		 * shards never reaches the end of the feed. */
+		/* Read only the shard of the awaited event. To conclude that the event does not
+		 * exist, a read must reach the feed's end, which a read of all shards never does
+		 * under load. */
 		consumer->projection.probe_ms = now + PROBE_MS;
 		consumer->stream.only = cause.shard + 1;
 	}

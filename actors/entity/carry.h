@@ -17,7 +17,7 @@ bool ac_carry_is_command(const struct ac_call *call);
  * entity's state in events. They return true, with the call failed, if the decision does more than
  * that and so must not be stored. */
 bool ac_carry_has_more_than_events(struct ac_call *call, bool deletes, bool has_plans);
-struct ac_carry_event { /* the command's last event */
+struct ac_carry_event { /* the last event that the carry command emitted */
 	struct rt_bytes name;
 	uint64_t seq, time_ms;
 };

@@ -5,7 +5,8 @@
 /* This node's clock counts as ahead only if it leads its peers' by more than this. A peer's time is
  * already old when it arrives, but no frame is in flight for longer than this. */
 #define AHEAD_MS  30000
-#define APART_MS  60000 /* clocks further apart do not confirm each other */
+/* the median clock is unconfirmed if no other clock is within this distance of it */
+#define APART_MS  60000
 /* a reading of a peer's clock is used for between one and two times this long */
 #define WINDOW_MS 900u
 #define EXPECT_MS 2000u

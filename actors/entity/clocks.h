@@ -36,8 +36,9 @@ struct ac_time {
 struct ac_clocks {
 	struct ac_reading {
 		uint64_t node, since_ms;
-		/* The peer's wall clock minus this node's monotonic clock, in the current and the
-		 * previous window. */
+		/* The peer's wall clock minus this node's monotonic clock: the largest value
+		 * measured in the current time window (WINDOW_MS in clocks.c), and in the previous
+		 * one. */
 		int64_t lead_ms, before_ms;
 	} readings[AC_CLOCKS_MAX];
 	/* For each peer, the larger of its lead_ms and before_ms; sorted in ascending order. */
@@ -50,7 +51,8 @@ struct ac_clocks {
  * time. */
 void ac_clocks_heard(struct ac_clocks *clocks, uint64_t node, uint64_t wall_ms, uint64_t now_ms);
 /* Notes that a peer has become reachable and will soon report its time, unless it runs an older
- * version. If no peer's time is known yet, earliest_ms is 0 for up to two seconds. */
+ * version. If no peer's time is known yet, ac_time.earliest_ms is 0 (unknown) for up to two
+ * seconds, so that timers wait for the report. */
 void ac_clocks_expect(struct ac_clocks *clocks, uint64_t now_ms);
 /* Discards the readings of nodes that have been silent for ten minutes. */
 void ac_clocks_forget(struct ac_clocks *clocks, uint64_t now_ms);

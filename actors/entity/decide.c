@@ -124,10 +124,12 @@ rt_err ac_decision_plan(struct ac_entity *entity, const struct ac_call *call, st
 		.by = call->in.by,
 		.traceparent = pr_trace_print(&call->in.trace, trace),
 		.metadata = call->in.metadata,
-		/* `seq` goes into idempotency keys. A process manager's effect must get the same
-		 * key whatever the entity's sequence number is when the command arrives. */
+		/* `seq` is part of an effect's idempotency key. Use 0 for an effect that a process
+		 * manager requests, so that its key does not depend on the entity's sequence number
+		 * when the request arrives. */
 		.seq = ac_effect_is_command(call->in.name) ? 0 : entity->seq,
-		/* A clock that is ahead must not delay an effect. */
+		/* Use the lower bound of the true time if it is earlier: a clock that is ahead must
+		 * not delay an effect. */
 		.time_ms = time->earliest_ms != 0 && time->earliest_ms < decision->time_ms
 				   ? time->earliest_ms
 				   : decision->time_ms,
@@ -196,15 +198,16 @@ const char *ac_decision_write(struct ac_entity *entity, struct ac_call *call,
 		.permissions = call->in.permissions,
 		.fingerprint = call->in.fingerprint,
 		.traceparent = pr_trace_print(&call->in.trace, trace),
-		/* Only events carry metadata, as an erasure finds records only by their events. */
+		/* A record without events gets no metadata, because an erasure finds records only
+		 * by their events. */
 		.metadata = decision->event_count > 0 ? call->in.metadata : (struct rt_bytes){0},
 		.depends_on = depends_on(call, places),
 		.timers = decision->timers,
 		.boundary = decision_boundary(call, decision),
 		.catalog_mark = entity->proxy != NULL ? ac_catalog_mark_next(shard) : 0};
-	/* A carry (a command that restates the state before old events expire) records whose
-	 * personal data the entity holds. The sweep passes these owners in `position`, which
-	 * commands do not otherwise use. */
+	/* The record of a carry command, which restates the state before old events expire, lists
+	 * the people whose personal data the entity holds. The sweep that sends the command passes
+	 * this list in `position`, which commands do not otherwise use. */
 	head.owners = head.boundary == PS_BOUNDARY_BEGINS ? call->in.position : decision->owners;
 	if (call->firing != NULL && decision_end_timer(host, call, &head.timers) == NULL) {
 		return "no memory for the record";
@@ -493,8 +496,9 @@ void ac_entity_handle(struct ac_entity *entity, struct ac_call *call)
 		 * id. */
 		ac_count(&host->count.commands, !call->id_is_new);
 		if (call->firing == NULL && decision_take_repeat(entity, call, &key)) {
-			/* The lookup of the command id now owns the call. A timer's command needs
-			 * no lookup, since it cannot be a retry while the timer is set. */
+			/* The lookup of the command id now owns the call. A timer's command skips
+			 * the lookup: while the timer is still set, its command cannot have run
+			 * yet. */
 		} else if (ac_decision_is_outdated(call) || decision_is_only_lookup(call)) {
 			ac_answer(host, call);
 		} else if (host->read_only &&

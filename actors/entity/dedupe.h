@@ -37,15 +37,15 @@ struct ac_filter { /* one of the two Bloom filters; zeroed means empty */
 	/* ac_filter_bytes() bytes plus one cache line; NULL while the filter is empty */
 	uint64_t *bits;
 	uint64_t count;
-	/* True if the filter has hashes that earlier versions made from the command id alone,
-	 * without the entity. */
+	/* True if the Bloom filter has hashes in the format of earlier Troupe versions, which
+	 * hashed the command id alone, without the entity. */
 	bool plain;
 };
 /* Returns the size of one filter such that the filters of `shard_count` shards stay within their
  * memory budget. A smaller filter has more false positives, and so causes more reads. */
 uint32_t ac_filter_bytes(uint32_t shard_count);
-/* Sets the size of all filters of this process for `shard_count` shards. Only the first call
- * counts, and only if it comes before any filter is used. */
+/* Sets the size of all Bloom filters of command ids in this process, to suit `shard_count` shards.
+ * Only the first call has an effect, and only if it comes before any filter is used. */
 void ac_filter_fit(uint32_t shard_count);
 /* Adds a command id to the filter. `hash` comes from ps_dedupe_hash. */
 void ac_filter_add(struct ac_filter *filter, uint64_t hash);
@@ -86,18 +86,20 @@ void ac_dedupe_prefetch(const struct ac_dedupe *dedupe, const struct ac_key *key
 /* Looks up a command id in memory. Sets *out_offset only if the result is AC_SEEN_RECENT. */
 enum ac_seen ac_dedupe_find(
 	const struct ac_dedupe *dedupe, const struct ac_key *key, uint64_t *out_offset);
-/* Returns the offset of the key's newest exact entry below the offset `below`, or 0 if there is
- * none. Takes time linear in the size of the table. */
+/* Searches the in-memory hash table, not the Bloom filters, for this command id. Returns the offset
+ * of its newest record below the offset `below`, or 0 if there is none. Takes time linear in the
+ * size of the table. */
 uint64_t ac_dedupe_find_older(
 	const struct ac_dedupe *dedupe, const struct ac_key *key, uint64_t below);
 /* Remembers a command id with the offset of its record. The offset must be higher than all offsets
  * still in the table. */
 void ac_dedupe_add(struct ac_dedupe *dedupe, const struct ac_key *key, uint64_t offset);
-/* Removes the exact entries at or below the index watermark. The filter still contains their
- * ids. */
+/* Removes the ids whose records are at or below the index watermark from the in-memory table of
+ * exact ids. They stay in the Bloom filters. */
 void ac_dedupe_prune(struct ac_dedupe *dedupe, uint64_t watermark);
-/* Removes the exact entries at or above `offset`, because their records were discarded. The filter
- * keeps their ids, so a retry costs a disk lookup. Takes time linear in the size of the table. */
+/* Removes from the hash table the command ids whose records are at or above `offset`, because those
+ * records were discarded. The ids stay in the approximate filter, so a retry costs a disk lookup.
+ * Takes time linear in the size of the table. */
 void ac_dedupe_cut(struct ac_dedupe *dedupe, uint64_t offset);
 /* Forgets all ids, because the shard's log was replaced. The filter must then be filled again from
  * the new log. */

@@ -47,7 +47,8 @@ void ac_deletion_note(struct ac_entity *entity, const struct ac_deleted *deleted
 	entity->snapshots.taken = (struct ps_snapshot){0};
 }
 
-/* A timer may outlive its entity. Its command then writes a record that only clears the timer. */
+/* Responds to a call for a deleted entity. A timer may outlive its entity; if such a timer sent the
+ * call, this also writes a record that only clears the timer. */
 void ac_deletion_answer(struct ac_entity *entity, struct ac_call *call)
 {
 	struct ac_host *host = entity->shard->host;

@@ -1,5 +1,5 @@
-/* disk_reserve.c - sizes the budgets for writes while disk space is low, and assigns commands to
- * them. */
+/* disk_reserve.c - computes how many bytes may still be written while disk space is low, and
+ * decides which of those budgets a command is charged to. */
 #include "actors/entity/disk_reserve.h"
 
 #include <string.h>
@@ -14,8 +14,11 @@
 
 #define CLUSTER_TYPE "cluster" /* the aggregate of sharding/cluster/ */
 #define RECORD_BYTES 256u      /* overhead besides the payload: names, ids and index rows */
-#define SHARE        32u       /* each budget is 1/SHARE of the reserve; RocksDB keeps the rest */
-/* The journal's preallocated files hold this much, even if the disk is completely full. */
+/* each purpose (enum ac_reserve_use) may write 1/SHARE of the disk reserve; the rest is left for
+ * RocksDB */
+#define SHARE        32u
+/* The smallest budget for writes while disk space is low. The journal's preallocated files have
+ * room for this much, even if the disk is completely full. */
 #define LEAST_BYTES  (64u << 10)
 
 void ac_reserve_fit(struct ac_reserve *reserve, uint64_t reserve_bytes, uint64_t free_bytes)

@@ -33,7 +33,9 @@ struct ac_reserve {
 	uint64_t spent_bytes[AC_RESERVE_NONE];
 };
 
-/* Sets the budgets from the size of the disk's reserve and the space that is free now. */
+/* Sets how many bytes each purpose may write while disk space is low. That depends on
+ * reserve_bytes, the disk space kept for the cluster's own records, and on the space that is free
+ * now. */
 void ac_reserve_fit(struct ac_reserve *reserve, uint64_t reserve_bytes, uint64_t free_bytes);
 void ac_reserve_reset(struct ac_reserve *reserve);
 /* Returns which budget of the disk's reserve this command to an entity may use while disk space is

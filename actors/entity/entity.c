@@ -219,7 +219,8 @@ void ac_entity_free(struct ac_entity *entity)
 	free(entity);
 }
 
-/* Remembers the entity's last offset. All shards' tables may take a quarter of memory_max. */
+/* Remembers the offset of the entity's last record in its shard's table of passivated entities.
+ * These tables may take a quarter of memory_max, for all shards together. */
 static void note_passivated(const struct ac_entity *entity)
 {
 	struct ac_host *host = entity->shard->host;
@@ -295,7 +296,8 @@ void ac_entity_update(struct ac_entity *entity)
 void ac_entity_resume(struct ac_entity *entity)
 {
 	entity->status = AC_READY;
-	entity->pending++; /* Pins the entity, in case a call drops the shard. */
+	/* Keeps the entity allocated, in case a call makes this node stop serving the shard. */
+	entity->pending++;
 	/* Stop once a call has paused or locked the entity, or asked for a reload. */
 	struct ac_call *call;
 	while (entity_is_open(entity) && (call = ac_calls_take(&entity->waiting)) != NULL) {

@@ -64,8 +64,10 @@ struct ac_entity {
 	uint64_t deleted_ms;     /* when the entity was deleted; 0 if it was not */
 	struct ac_calls waiting; /* calls that wait while the entity is loading or paused */
 	struct ac_snapshots snapshots;
-	size_t memory, counted; /* bytes in use now, and bytes included in the host's total */
-	char *reason;           /* why the entity is quarantined */
+	/* bytes that the entity uses now, and how many are already counted in its thread's total
+	 * (host->memory) */
+	size_t memory, counted;
+	char *reason; /* why the entity is quarantined */
 	/* For a deleted entity: the low 32 bits of the last sweep after which it was reloaded, to
 	 * see whether that sweep removed its tombstone. */
 	uint32_t doubted_sweep;
@@ -174,10 +176,12 @@ bool ac_decision_is_kept(const struct ac_call *call, const struct ac_decision *d
  * committed. Returns NULL on success, or the reason why nothing was written. */
 const char *ac_decision_write(struct ac_entity *entity, struct ac_call *call,
 	const struct ac_key *key, const struct ac_decision *decision);
-/* The second half of ac_decision_write: appends a record whose `head` is already built. */
+/* The second half of ac_decision_write: appends the decision's record, whose fields the caller has
+ * already filled in as `head`. */
 const char *ac_decision_append(struct ac_entity *entity, struct ac_call *call,
 	const struct ac_key *key, const struct ps_record *head, const struct ac_decision *decision);
-/* Updates the entity's sequence number and counters for an appended record of `size` bytes. */
+/* Updates the entity's sequence number and counters after its record `head`, of `size` bytes when
+ * encoded, was appended to the log at `offset`. */
 void ac_decision_note(
 	struct ac_entity *entity, uint64_t offset, const struct ps_record *head, size_t size);
 /* Returns false, with the call failed as BAD_REQUEST, if the command was sent alone although its

@@ -68,8 +68,9 @@ static struct rt_bytes versions_type_of(struct rt_bytes pid)
 	return type;
 }
 
-/* Returns the record's events or, for a transaction's lock record, the events that it has prepared.
- * These count already, since no node can reject them later. */
+/* Returns the record's events or, for a transaction's lock record, the events that will be written
+ * if the transaction commits. Their versions are checked and noted already, since no node can
+ * reject them later. */
 static struct rt_bytes versions_events_of(const struct ps_record *record)
 {
 	struct ps_record prepared;

@@ -32,10 +32,10 @@ void ac_versions_done(struct ac_versions *versions);
  * version's row to the write batch `round`. Returns RT_E_NOMEM if memory is short. */
 RT_NODISCARD rt_err ac_versions_add(struct ac_versions *versions, struct ps_round *round,
 	struct rt_bytes pid, struct rt_bytes manifest, uint32_t version);
-/* Like ac_versions_add, for each event of a record that another node wrote. Returns RT_E_VERSION,
- * after adding all rows, if the registry cannot read one of the events; `info` says which. Events
- * of a type that the registry lacks are always accepted, because nothing on this node reads
- * them. */
+/* Like ac_versions_add, for each event of a record that another node wrote. If this node's
+ * aggregates cannot read one of the events, it still adds the rows of all event versions, and then
+ * returns RT_E_VERSION; `info` names the event. Events of a type that the registry lacks are always
+ * accepted, because nothing on this node reads them. */
 RT_NODISCARD rt_err ac_versions_record(struct ac_versions *versions, struct ps_round *round,
 	const struct ac_registry *registry, const struct ps_record *record,
 	struct rt_errinfo *info);

@@ -1,4 +1,4 @@
-/* hold.c - queues the calls of a held entity, and passivates it. */
+/* hold.c - queues the calls of an entity whose history is being changed, and passivates it. */
 #include "actors/entity/hold.h"
 
 #include "actors/entity/lock.h"

@@ -21,7 +21,8 @@ bool ac_hold_is_quiet(struct ac_shard *shard, struct rt_bytes pid);
  * then handled. */
 void ac_hold_end(struct ac_shard *shard, uint64_t offset);
 
-/* Returns true for a read that only tests whether the history replays. It bypasses the hold. */
+/* Returns true for the read with which a sweep tests that a patched history still replays. Unlike
+ * the entity's other calls, it does not wait while the history is being changed. */
 static inline bool ac_hold_is_trial(const struct ac_call *call)
 {
 	return call->in.kind == TROUPE__KIND__KIND_STATE && rt_bytes_is(call->in.by, AC_TRIAL_BY);

@@ -80,7 +80,8 @@ static rt_err import_take_tags(
 	return RT_OK;
 }
 
-/* Applies an event to an entity in the node. Its aggregate tags the event if it has no tags. */
+/* Applies an imported event to an entity whose aggregate runs in the node. If the event has no
+ * tags, it gets those that the aggregate assigns. */
 static rt_err import_evolve(
 	struct importing *all, const struct pr_event *given, struct ps_event_out *out)
 {
@@ -282,7 +283,8 @@ void ac_import_command_handle(struct ac_entity *entity, struct ac_call *call)
 		ac_call_fail(call, TROUPE__CODE__CODE_UNKNOWN,
 			"no memory for a record, or it is over 1 MiB");
 	}
-	entity->reload = entity->reload || all.evolved; /* The state may be ahead of the log. */
+	/* The state in memory may include imported events that were not written to the log. */
+	entity->reload = entity->reload || all.evolved;
 	ac_decision_answer(entity, call);
 	if (all.evolved) {
 		ac_entity_update(entity);

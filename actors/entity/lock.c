@@ -148,8 +148,9 @@ void ac_lock_release(
 	}
 }
 
-/* Handles a call whose lock has ended. A read bypasses any later lock on the entity, because that
- * transaction commits after the read began. */
+/* Resumes a call that waited for a transaction's lock on its entity, once that lock has ended. A
+ * read does not wait for a later lock on the entity, because that transaction commits after the
+ * read began. */
 static void lock_pass(struct ac_shard *shard, struct ac_call *call)
 {
 	if (!ac_call_reads_store(call)) {

@@ -23,7 +23,8 @@ struct ac_lock {
 	LIST_ENTRY(ac_lock) place;
 	struct rt_bytes pid; /* borrowed */
 	uint64_t hash;
-	struct ac_entity *entity; /* NULL once released, or if an earlier leader took the lock */
+	/* NULL once the lock is released, or if an earlier leader took the lock */
+	struct ac_entity *entity;
 	bool is_inherited;
 	struct ac_calls calls;
 };

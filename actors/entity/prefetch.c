@@ -19,7 +19,8 @@ struct prefetch {
 	uint64_t hash;
 };
 
-/* Prefetches the call's bucket. Returns false if this thread can have no entity for the call. */
+/* Prefetches into the CPU cache the hash table bucket of the call's entity. Returns false if this
+ * thread does not lead the call's shard, or the shard has no table of entities. */
 static bool prefetch_of_shard(
 	const struct ac_host *host, const struct ac_call *call, struct prefetch *out)
 {

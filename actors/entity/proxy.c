@@ -274,7 +274,8 @@ bool ac_proxy_signature(
 }
 
 /* ---- choosing the next step ---- */
-/* Handles the first call, a built-in command, in the node instead of in the worker. */
+/* Handles the proxy's first waiting call, which is a built-in command such as $Delete, in the node
+ * instead of in the worker. */
 static void proxy_take_own(struct ac_proxy *proxy)
 {
 	proxy->full = false;

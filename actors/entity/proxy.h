@@ -49,7 +49,7 @@ enum {
 	AC_EVENT_TIME
 };
 
-#define AC_PROXY_SWEEP_MS 50u /* interval at which parked proxies are retried */
+#define AC_PROXY_SWEEP_MS 50u /* interval at which proxies that wait for a worker are retried */
 /* A read with this value in `by` (normally the caller's token name) asks for the state that a
  * worker holds in memory. If no worker holds the state, the store serves the read. */
 #define AC_HELD_STATE_BY  "$held"
@@ -57,7 +57,9 @@ enum {
 struct ac_proxy {
 	struct ac_shard *shard;
 	struct ac_entity *entity; /* NULL if the proxy serves a single read */
-	void (*done)(void *arg);  /* for a single read: called when its call has its response */
+	/* if the proxy serves a single read and not an entity: called when that read has its
+	 * response */
+	void (*done)(void *arg);
 	void *arg;
 	uint64_t upto_seq;
 	/* If the proxy serves a single read and not an entity: the first event to replay; 0 for
@@ -119,8 +121,8 @@ static inline bool ac_proxy_is_open(const struct ac_proxy *proxy)
 {
 	return proxy->phase != AC_PROXY_IN_FLIGHT && !proxy->full;
 }
-/* Returns false, and closes the proxy, if the call must wait until the proxy's other calls are
- * decided: the turn is full, or one of them has the same command id. */
+/* Returns false if the call must wait until the proxy's other calls are decided: the turn is full,
+ * or one of them has the same command id. ac_proxy_is_open is then false too. */
 bool ac_proxy_has_capacity(struct ac_proxy *proxy, const struct ac_call *call);
 void ac_proxy_add(struct ac_proxy *proxy, struct ac_call *call);
 /* Tells the proxy that records of its entity have been committed. */
@@ -162,22 +164,25 @@ void ac_proxy_answer_malformed(struct ac_proxy *proxy, struct ac_call *call);
 void ac_proxy_answer_deleted(struct ac_proxy *proxy, const struct ac_deleted *deleted);
 
 /* ---- proxy_worker.c ---- */
-/* Returns true if the proxy is assigned to a worker that can handle its first call. Returns false
- * if the proxy was parked, or if calls have failed. */
+/* Returns true if the proxy is assigned to a worker that can handle its first waiting call. Returns
+ * false if the proxy now waits for such a worker (AC_PROXY_PARKED), or if calls were failed
+ * instead. */
 bool ac_proxy_assign(struct ac_proxy *proxy);
 /* Returns false if the release `type` lacks the call's message or would misread it. Like
  * ac_release_reads, but takes a call of any kind. */
 bool ac_proxy_reads(const struct ac_type *type, const struct ac_call *call, struct rt_arena *arena,
 	struct ac_fit *out);
-/* Record that the assigned release misreads an event of the history, or that its code failed on the
- * history. Both release the assignment, so that another release is tried. */
+/* ac_proxy_misread records that the release of the assigned worker would misread one of the
+ * entity's events, and ac_proxy_broken that its code failed to replay them. Both unassign the
+ * worker, so that another release is tried. */
 void ac_proxy_misread(struct ac_proxy *proxy, struct rt_bytes pid, const struct ac_message *event,
 	const struct ac_fit *fit);
 void ac_proxy_broken(struct ac_proxy *proxy, const char *why);
 void ac_proxy_forget_needs(struct ac_proxy *proxy);
 void ac_proxy_count_waiting(struct ac_proxy *proxy, uint32_t count, const char *why);
 /* ---- proxy_turn.c ---- */
-void ac_proxy_read(struct ac_proxy *proxy); /* sends the next turn of the history */
+/* sends the worker a turn with the next part of the entity's history */
+void ac_proxy_read(struct ac_proxy *proxy);
 void ac_proxy_end_read(struct ac_proxy *proxy);
 void ac_proxy_ask(struct ac_proxy *proxy); /* sends the waiting calls as a turn without history */
 /* Runs on the shard's thread when a turn comes back from its worker (proxy_result.c). */

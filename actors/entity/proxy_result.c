@@ -31,14 +31,16 @@ enum {
 	OUTCOME_ERROR
 };
 
-/* Fields 1 to 4 of a message: the last value of each, and how often each occurs. */
+/* Protobuf fields 1 to 4 of a worker's message, indexed by field number: the last value of each,
+ * and how often each occurs. */
 struct fields {
 	struct pr_field at[5];
 	uint32_t count[5];
 	bool plans; /* the message is an Outcome with timers or effects */
 };
 
-/* Returns false if `packed` is malformed. Field `number` must be a varint, the others bytes. */
+/* Parses `packed` into *out, and returns false if it is malformed. Of the fields 1 to 4, the one
+ * with the field number `number` must be a varint, and the others length-delimited. */
 static bool result_read_fields(struct rt_bytes packed, uint32_t number, struct fields *out)
 {
 	struct pr_field field;
@@ -233,7 +235,8 @@ static rt_err result_carry_out(struct ac_proxy *proxy, struct ac_call *call,
 	return RT_OK;
 }
 
-/* Returns an error if the worker broke a rule. The caller must then respond to the call. */
+/* Applies a worker's packed Outcome message to the call. Returns an error if the message is
+ * malformed or violates the worker protocol; the caller must then respond to the call. */
 static rt_err result_take_outcome(struct ac_proxy *proxy, struct ac_call *call,
 	struct rt_bytes packed, struct rt_errinfo *info)
 {
@@ -349,7 +352,8 @@ static struct ac_carry_event result_last_event(
 		proxy->seq + fields.count[OUTCOME_EVENT], proxy->time_ms};
 }
 
-/* Handles a turn's three outcomes: the state before, a carry command, and the state after. */
+/* Handles the result of a turn with a carry command. That result has three outcomes: the entity's
+ * state before the command, the command's own outcome, and the state afterwards. */
 static void result_take_carry(struct ac_proxy *proxy, struct rt_bytes result)
 {
 	struct rt_bytes outcomes[3], from_command = {0};

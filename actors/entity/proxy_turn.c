@@ -121,9 +121,9 @@ static void turn_put_ask(struct pr_buffer *text, const struct ac_shard *shard,
 	}
 }
 
-/* Returns true if the call may join the turn, because its checks of the sequence number
- * (proxy_passes) will hold when the worker reaches it. `moving` means that commands precede the
- * call, and may raise the sequence number. */
+/* Returns true if the call may be added to the turn for the worker. Its conditions on the entity's
+ * sequence number (proxy_passes), such as `expected`, must be sure to hold when the worker reaches
+ * it. `moving` is true if the turn already has commands, which may raise the sequence number. */
 static bool turn_may_have(const struct ac_proxy *proxy, const struct ac_call *call, bool moving)
 {
 	if (call->in.kind == TROUPE__KIND__KIND_COMMAND) {
@@ -190,8 +190,8 @@ static bool turn_check_payload(struct ac_proxy *proxy, struct ac_call *call,
 }
 
 /* Returns true if no more calls may join the turn. A transaction's part that takes a lock ends the
- * turn, because later calls would be decided on its events. A carry command gets a turn of its own,
- * on a state that was replayed without a snapshot. */
+ * turn, because later calls would see its events, which may still be aborted. A carry command gets
+ * a turn of its own, on a state that was replayed without a snapshot. */
 static bool turn_has_ended(const struct ac_proxy *proxy)
 {
 	const struct ac_part *part = proxy->asked.count > 0 ? proxy->asked.last->part : NULL;

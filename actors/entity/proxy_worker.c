@@ -222,7 +222,7 @@ static void proxy_without_reader(
 		search->unread != NULL ? " and the entity's history" : "");
 	proxy_describe(search->reader, &message, &search->fit, &why);
 	pr_buffer_add(&why, "", 1);
-	/* Fail the call at once if waiting would block calls that can be served. */
+	/* Do not wait for a suitable worker if that would block later calls that can be served. */
 	if (search->later || proxy->full) {
 		proxy_fail_first(proxy, why.data);
 	} else {
@@ -243,8 +243,8 @@ static void proxy_without_worker(struct ac_proxy *proxy, const struct search *se
 	if (search->reader != NULL) {
 		proxy_without_reader(proxy, search, name);
 	} else if (search->unread != NULL && search->unread->broken != NULL) {
-		/* The calls fail as QUARANTINED, but later calls try again, because the next
-		 * release may be able to replay the history. */
+		/* Fail the waiting calls as QUARANTINED. Later calls look for a worker again,
+		 * because the next release may be able to replay the history. */
 		snprintf(why, sizeof(why), "%s", search->unread->why);
 		ac_proxy_forget_needs(proxy);
 		ac_proxy_fail_all(proxy, TROUPE__CODE__CODE_QUARANTINED, why);

@@ -1,5 +1,5 @@
-/* read.c - reads an entity's records from the index, and then its newest records by their
- * offsets. */
+/* read.c - reads an entity's records: first those that the index lists, and then, by their log
+ * offsets, the newest ones, which may not be indexed yet. */
 #include "actors/entity/read.h"
 
 #include <stdlib.h>
@@ -227,15 +227,16 @@ static rt_err read_look_up_end(struct ac_read *read, struct ps_store *store)
 	return err;
 }
 
-/* Finds the entity's last record. An ordinary load has read it already, and needs no extra read. */
+/* Finds the entity's last record. That costs no extra read if the page just loaded reaches the end
+ * of the history, as it usually does. */
 static void read_find_end(struct ac_read *read, struct ps_store *store)
 {
 	struct ps_load *load = &read->load;
 	const bool is_whole = load->err == RT_OK && !load->more && load->upto_seq == UINT64_MAX &&
 			      (load->record_count > 0 || load->from_seq == 1 ||
 				      load->has_snapshot || read->covered != 0);
-	/* The offsets of the unindexed records (`tail`) were listed before the index was read, so
-	 * the page may have newer records than these. */
+	/* `tail`, the offsets of the unindexed records, was listed before the index was read. So
+	 * the records found through the index may be newer than those in `tail`. */
 	const uint64_t indexed = load->err == RT_OK && load->record_count > 0
 					 ? load->offsets[load->record_count - 1]
 					 : 0;

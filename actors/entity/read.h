@@ -33,10 +33,14 @@ struct ac_read {
 	uint64_t last_seq; /* the entity's last sequence number, once looked up; 0 without events */
 	/* Set with the first page. If the entity is deleted, the page is not to be used. */
 	struct ac_deleted deleted;
-	bool end_is_known;       /* `deleted` has been looked up */
-	uint64_t swept, patched; /* the shard's newest sweep and patch when the read began */
-	uint64_t committed;      /* the shard's last committed offset when the read began */
-	struct ac_read_patches *patches; /* NULL if the entity can have no pending patch */
+	/* true once the read has checked whether the entity is deleted, and has set `deleted` */
+	bool end_is_known;
+	/* offsets of the shard's newest sweep and newest patch when the read began */
+	uint64_t swept, patched;
+	uint64_t committed; /* the shard's last committed offset when the read began */
+	/* the patches that no sweep has applied yet, which the read applies itself; NULL if there
+	 * can be none */
+	struct ac_read_patches *patches;
 	void (*done)(struct ac_read *read);
 };
 
@@ -51,8 +55,8 @@ void ac_read_start(struct ac_read *read, struct ac_host *host);
  * *cursor set to 0. Returns false at the end. */
 bool ac_read_next(const struct ac_read *read, size_t *cursor, uint64_t *out_offset,
 	struct rt_bytes *out_record);
-/* If the page's history begins with a gap after event `seq`, because events have expired, returns
- * the first sequence number after the gap. Otherwise returns 0. */
+/* If the events directly after sequence number `seq` have expired, so that the page begins later,
+ * returns the first sequence number after that gap. Otherwise returns 0. */
 uint64_t ac_read_skips_to(const struct ac_read *read, uint64_t seq);
 /* Frees the current page, and starts reading the page that begins at `from_seq`, without a
  * snapshot. */

@@ -88,9 +88,10 @@ static void answer_from(struct repeat *repeat, const struct troupe_command_type 
 	ac_count(&repeat->entity->shard->host->count.repeated, 1);
 }
 
-/* Compares the call with a stored record that has its command id. A transaction's id belongs to its
- * first part; the records of later parts match only that same transaction. `stored` is NULL for the
- * record of a single command. */
+/* Decides whether the call is a retry of a stored record that has the same command id. In a
+ * transaction, only the first part's record is matched by command id; the records of later parts
+ * match only calls of that same transaction. `stored` is the record's transaction data, or NULL for
+ * a single command. */
 static enum ac_sender_match repeat_compare(const struct ac_call *call,
 	const struct ps_record *record, const struct ps_together *stored)
 {

@@ -47,8 +47,8 @@ LIST_HEAD(ac_locks, ac_lock);
 struct ac_counters {
 	_Atomic uint64_t commands, queries, refused, repeated, events;
 	_Atomic uint64_t id_lookups; /* number of command ids that were looked up on disk */
-	/* Entities loaded, and how many of them began with a snapshot that another node sent
-	 * (host->known). */
+	/* The number of entities loaded, and how many of those loads started from a snapshot that
+	 * another node sent (host->known). */
 	_Atomic uint64_t recoveries, taken_over;
 	_Atomic uint64_t passivated, snapshots, entities, memory, quarantined;
 };
@@ -78,7 +78,8 @@ void ac_proxies_run(struct ac_proxies *proxies);
 /* What the shards of one shard thread share. Each shard thread has one host. */
 struct ac_host {
 	struct rt_thread *thread;
-	struct ac_codec codec; /* set only codec.registry before ac_host_init */
+	/* before ac_host_init, the caller sets codec.registry and no other field of the codec */
+	struct ac_codec codec;
 	struct ps_store *store;
 	struct ps_writer *writer;
 	struct ps_reader *reader; /* NULL once the node is stopping */
@@ -109,8 +110,8 @@ struct ac_host {
 	 * returns to the thread's loop. */
 	const struct ps_snapshot *(*known)(
 		struct ac_host *host, const struct ac_shard *shard, struct rt_bytes pid);
-	/* Callback for each record with timers that joins the open round. The record is borrowed.
-	 * If it is NULL, no timers fire. */
+	/* Called for each record with timers when the record is added to the current round. The
+	 * record is borrowed. If this callback is NULL, no timers fire. */
 	void (*planned)(struct ac_shard *shard, uint64_t offset, const struct ps_record *record);
 	/* Clock for the timestamps of records; NULL means the system's clock. */
 	uint64_t (*wall_clock_ms)(void);
@@ -143,7 +144,8 @@ struct ac_host {
 
 enum ac_pending_kind {
 	AC_PENDING_RECORD, /* the response to the command whose record is at this offset */
-	AC_PENDING_HELD,   /* a response that depends on all records up to this offset */
+	/* a response that waits until all records up to this offset are committed */
+	AC_PENDING_HELD,
 	/* A retry of the command at this offset, whose record is read once it is committed. */
 	AC_PENDING_REPEAT
 };
@@ -179,9 +181,12 @@ struct ac_shard {
 	/* While leading: offset of the last record added to `unindexed`, the list of committed
 	 * records that the index may lack. */
 	uint64_t noted;
-	/* No record after this offset, written or followed here, has timers. */
+	/* No record after this offset has timers, whether this node wrote the record as leader or
+	 * received it as a follower. */
 	uint64_t timers_offset;
-	struct ac_timers *timers; /* the shard's timers, for use by host->planned */
+	/* the shard's timers, for the callback host->planned, which gets each new record that has
+	 * timers */
+	struct ac_timers *timers;
 	uint64_t secret[2]; /* secret key for ac_decision_random; set it before the shard leads */
 	/* The number of catalog entries that a node must know to read this log (the last catalog
 	 * mark, see catalog_mark.h), and the term of the record that set it. */
@@ -207,7 +212,9 @@ struct ac_shard {
 	struct ac_hold hold;
 	struct ac_locks *locks; /* hash table of locks, by persistence id (lock.h) */
 	uint32_t lock_count;
-	struct ac_passivated passivated; /* its bytes count toward host->memory */
+	/* cache of the last log offset of each entity that was removed from memory; its size counts
+	 * toward host->memory */
+	struct ac_passivated passivated;
 	/* Reads and long polls of single entities that are in progress. */
 	struct ac_waiters waiters;
 	struct ac_offset_waits offset_waits; /* reads that wait for an offset to be committed */
@@ -234,8 +241,9 @@ void ac_host_prefetch(const struct ac_host *host, const struct ac_call *chain);
  * iteration. ac_host_trim_idle removes idle entities, and runs periodically. */
 void ac_host_trim(struct ac_host *host);
 void ac_host_trim_idle(struct ac_host *host, uint64_t now_ms);
-/* Passivates the most recently used entities that run in the node, so that they have snapshots
- * after the next start. Call it at a clean stop, before the host has failed. */
+/* Passivates the most recently used entities whose aggregates run in the node, not in workers, so
+ * that they have snapshots after the next start. Call it at a clean stop, before host->failed is
+ * set. */
 void ac_host_passivate_recent(struct ac_host *host);
 
 void ac_shard_init(struct ac_shard *shard, struct ac_host *host, uint32_t index);
@@ -251,11 +259,11 @@ void ac_shard_lead(struct ac_shard *shard, uint64_t term, uint64_t tail);
 void ac_shard_call(struct ac_shard *shard, struct ac_call *call);
 /* Serves a query, or a read of state or events, from this node's store, whichever node leads. The
  * read sees what is committed here, and waits for in.after as in ac_shard_call. It leaves nothing
- * in memory, and does not long-poll for events. If this node leads the shard, this is
- * ac_shard_call, where a call with in.stale skips host->confirm. The call always gets a
- * response. */
+ * in memory, and does not long-poll for events. If this node leads the shard, it behaves like
+ * ac_shard_call, where a call with in.stale skips the leadership check (host->confirm). The call
+ * always gets a response. */
 void ac_shard_read(struct ac_shard *shard, struct ac_call *call);
-/* Serves a query, or a read of state or events, from the records that are committed here. */
+/* Serves a query, or a read of state or events, from the committed records in this node's store. */
 void ac_shard_read_store(struct ac_shard *shard, struct ac_call *call);
 /* Returns true for a read of state or events. The store serves these, except that a read that asks
  * for the state in a worker's memory (AC_HELD_STATE_BY) may go to the entity. */

@@ -10,7 +10,7 @@
 /* Before a leadership transfer, entities used this recently get a snapshot, because the new leader
  * will probably need them. */
 #define HOT_USED_MS  1000u
-#define HOT_MAX      256u  /* most snapshots for one transfer */
+#define HOT_MAX      256u  /* most snapshots taken before one leadership transfer */
 #define HOT_SCAN_MAX 4096u /* most entities of the thread's LRU list to scan, across its shards */
 
 /* Passivation takes a snapshot once there are snapshot_every / PASSIVATION_SHARE new events. */
@@ -38,8 +38,8 @@ bool ac_snapshot_encode(struct ac_entity *entity)
 	return true;
 }
 
-/* Resets the counters. The next snapshot needs at least `size` (the state's) bytes of new
- * events. */
+/* Restarts the count of events and bytes since the last snapshot. `size` is the size of the
+ * serialized state; the next snapshot needs at least that many bytes of new events. */
 static void snapshot_count_anew(struct ac_entity *entity, size_t size)
 {
 	entity->snapshots.size = (uint32_t)size;

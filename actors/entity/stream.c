@@ -45,7 +45,8 @@ struct ac_waiter {
 	uint64_t at_time_ms; /* the time of a past state to read; 0 once upto_seq is known */
 	/* time of the first event that the search for at_time_ms saw; for its error message */
 	uint64_t first_ms;
-	bool looking; /* the search for at_time_ms has seen a record */
+	/* the search for the last event before at_time_ms has read at least one record */
+	bool looking;
 };
 
 static void stream_start(struct ac_waiter *waiter);
@@ -115,9 +116,10 @@ static void finish_events(struct ac_waiter *waiter)
 	stream_finish(waiter);
 }
 
-/* Returns true, with the call handed back, if the shard was dropped during the read. Another leader
- * may have served newer data since, even if this node leads again. A stale read is handed back only
- * if the log was replaced, because the offset that it had to see may be gone. */
+/* Returns true, and hands the call back to be routed again, if this node stopped leading the shard
+ * during the read. Another leader may have served newer data since, even if this node leads again.
+ * A read that allows stale data is handed back only if the log was replaced, because the offset
+ * that it had to see may be gone. */
 static bool is_overtaken(struct ac_waiter *waiter)
 {
 	struct ac_shard *shard = waiter->shard;
@@ -329,7 +331,8 @@ static void not_yet(struct ac_waiter *waiter)
 	stream_finish(waiter);
 }
 
-/* Restores the page's snapshot, if any. If that fails, rereads from event 1 and returns false. */
+/* Restores the state from the snapshot that was read with this page of history, if any. If that
+ * fails, rereads from event 1 and returns false. */
 static bool use_snapshot(struct ac_waiter *waiter)
 {
 	struct ac_read *read = &waiter->read;
@@ -383,8 +386,8 @@ static void state_read(struct ac_waiter *waiter)
 	}
 }
 
-/* Sets upto_seq to the last event with a time up to at_time_ms. Clocks of nodes differ and may be
- * set back, so such an event may follow one with a later time, and all events are examined. */
+/* Sets upto_seq to the last event whose timestamp is at or before at_time_ms. All events are
+ * examined, because timestamps need not ascend: the clocks of nodes differ, and may be set back. */
 static void look_for_time(struct ac_waiter *waiter)
 {
 	size_t cursor = 0;
@@ -438,8 +441,8 @@ static void stream_page_read(struct ac_read *read)
 		stream_fail(waiter, TROUPE__CODE__CODE_UNAVAILABLE, read->load.info.text);
 	} else if (read->deleted.time_ms != 0) {
 		ac_deletion_fail(waiter->call, &read->deleted);
-		/* A saga that waits for this entity's events records the tombstone's offset as a
-		 * dependency. */
+		/* Return the tombstone's offset, because a process manager that waits for this
+		 * entity's events stores that offset as a cause of the wait's outcome. */
 		waiter->call->out.offset = read->deleted.offset;
 		stream_finish(waiter);
 	} else if (waiter->at_time_ms != 0) {

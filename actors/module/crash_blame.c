@@ -1,5 +1,5 @@
 /* crash_blame.c - describes a crash in application code from the signal handler, and computes the
- * keys by which the cause is quarantined. */
+ * hashes that identify the call or entity that caused it, so that the nodes can quarantine it. */
 #include "actors/module/crash_blame.h"
 
 #include <string.h>
@@ -10,7 +10,8 @@
 #include "runtime/base/clock.h"
 #include "runtime/base/hash.h"
 
-/* What this thread is running. Each witness_* function reads only the fields set for it. */
+/* The application code that this thread is running, for the report of a crash. Each witness_*
+ * function describes one kind of callback, and reads only the fields that are set for that kind. */
 static _Thread_local struct {
 	const char *name; /* aggregate or consumer name; its address identifies the module */
 	const struct pr_call *call;

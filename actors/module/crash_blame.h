@@ -35,8 +35,9 @@ void ac_blame_replay(const struct troupe_aggregate *aggregate, const struct ps_r
  * caller must not run the function then. */
 RT_NODISCARD rt_err ac_blame_event(const char *what, const char *reader,
 	const struct troupe_view_event *event, struct rt_errinfo *info);
-/* Attributes a crash in an upcaster to every stored event with these bytes, for all readers.
- * Returns RT_E_INVAL if such events are quarantined; the caller must not run the upcaster then. */
+/* Attributes a crash in an upcaster to the stored event's bytes, so that a quarantine covers every
+ * event with the same bytes, whoever reads it. Returns RT_E_INVAL if such events are quarantined;
+ * the caller must not run the upcaster then. */
 RT_NODISCARD rt_err ac_blame_upcast(const struct troupe_aggregate *aggregate, struct rt_bytes id,
 	const struct ps_event *stored, struct rt_errinfo *info);
 
@@ -48,8 +49,8 @@ bool ac_blame_refuses(struct ac_call *call);
  * retry. `seq` is the entity's sequence number. */
 bool ac_blame_refuses_decision(struct ac_call *call, uint64_t seq);
 
-/* Sets the function that the signal handler calls with this process's crash note, in which
- * `instance` is not filled in. NULL turns the reporting off. */
+/* Sets the function that the signal handler calls with the description of a crash of this process.
+ * The description's field `instance` is not filled in. NULL turns the reporting off. */
 void ac_blame_report_to(void (*report)(struct ac_crash *crash));
 
 #endif

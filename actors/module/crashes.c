@@ -15,7 +15,8 @@
 _Static_assert(TEXT_AT + RT_CRASH_TEXT == AC_CRASH_BYTES, "the size of a note is stored and sent");
 
 _Atomic bool ac_crashes_any_quarantined;
-static _Atomic bool suspects[SUSPECTS]; /* filter by key, so that most lookups skip the lock */
+/* indexed by a crash key's hash; false means not quarantined, so most lookups skip the lock */
+static _Atomic bool suspects[SUSPECTS];
 static pthread_mutex_t crashes_lock = PTHREAD_MUTEX_INITIALIZER;
 static struct ac_crash crashes[AC_CRASHES_MAX]; /* the newest first */
 static uint32_t crash_count;

@@ -19,7 +19,8 @@
 #include "runtime/base/crash.h"
 
 #define AC_CRASHES_MAX 100u
-#define AC_CRASH_BYTES 512u /* size of an encoded note in a file or frame; see docs/storage.md */
+/* size of an encoded struct ac_crash in a file or frame; see docs/storage.md */
+#define AC_CRASH_BYTES 512u
 
 struct ac_crash {
 	uint64_t time_ms;
@@ -33,9 +34,10 @@ struct ac_crash {
 	char text[RT_CRASH_TEXT];
 };
 
-/* Encodes a note for a file or a peer. Async-signal-safe. */
+/* Encodes the description of a crash (a "note") for a file or a peer. Async-signal-safe. */
 void ac_crash_encode(const struct ac_crash *crash, uint8_t out[AC_CRASH_BYTES]);
-/* Merges a concatenation of encoded notes into the list. Returns true if the list changed. */
+/* Merges concatenated results of ac_crash_encode into this process's list of crashes. Returns true
+ * if the list changed. */
 bool ac_crashes_merge(struct rt_bytes notes);
 /* Encodes all notes of the list into `out`, and returns the number of bytes written. */
 size_t ac_crashes_encode(uint8_t out[AC_CRASHES_MAX * AC_CRASH_BYTES]);

@@ -83,8 +83,9 @@ rt_err ac_module_digest(const char *file, uint64_t *out, struct rt_errinfo *info
 	return RT_OK;
 }
 
-/* Hashes the size of the section that holds a function, and the function's offset in it. Returns 0
- * if there is no such section. */
+/* Returns a fingerprint of where a function lies in its ELF file: a hash of the size of the
+ * executable section that holds the function, and of the function's offset in that section. Returns
+ * 0 if there is no such section. */
 static uint64_t function_layout(uintptr_t function)
 {
 	struct rt_errinfo info = {0};

@@ -10,7 +10,8 @@
 
 #define ITEM_HEAD 6u /* most bytes of a protobuf field's tag and length */
 
-/* Returns space for an item of the Outcome. Returns NULL, and records a defect, over the limit. */
+/* Reserves `size` bytes for one timer or effect in the command's packed Outcome message. Returns
+ * NULL, and records a bug of the aggregate, if that would exceed AC_OUT_BYTES. */
 static uint8_t *out_plan_reserve(struct troupe_out *out, unsigned field, size_t size)
 {
 	if (out->plans_size + size > AC_OUT_BYTES) {

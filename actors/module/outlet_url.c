@@ -18,7 +18,7 @@ bool ac_outlet_url_is_kafka(const char *text)
 	       rt_text_begins(rt_bytes_str(text), KAFKA_TLS);
 }
 
-/* A broker's address follows the rules for the host of an effect. */
+/* Adds a Kafka broker to url->hosts. Its address is validated like the host in an effect's URL. */
 static rt_err outlet_url_add_broker(
 	struct ac_outlet_url *url, struct rt_bytes broker, struct rt_errinfo *info)
 {

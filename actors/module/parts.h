@@ -15,7 +15,7 @@
 const char *ac_parts_defect(const struct troupe_part *parts, size_t count);
 /* Packs valid parts as the payload of a "$Together". Free the result with rt_bytes_free. */
 struct rt_bytes ac_parts_pack(const struct troupe_part *parts, size_t count);
-/* Like ac_parts_pack, but takes calls. */
+/* Like ac_parts_pack, but the transaction's parts are given as struct pr_call. */
 struct rt_bytes ac_parts_join(const struct pr_call *calls, size_t count);
 /* Splits a "$Together" payload into its calls, in the order given, and returns their number. */
 size_t ac_parts_unpack(struct rt_bytes payload, struct pr_call out[PR_PARTS_MAX]);

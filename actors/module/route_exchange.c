@@ -401,7 +401,8 @@ void ac_exchange_invalid(struct troupe_http *http, const char *field, const char
 		pr_buffer_str(text, head);
 		exchange_add_field(http, field, message);
 	} else {
-		text->size -= http->invalid == 2 ? 1 : 2; /* reopen the JSON: remove "}" or "]}" */
+		/* Reopen the JSON of the earlier errors: remove its closing "}" or "]}". */
+		text->size -= http->invalid == 2 ? 1 : 2;
 		if (http->invalid == 2) {
 			size_t size = text->size - strlen(head);
 			const char *first =

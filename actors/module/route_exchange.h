@@ -67,8 +67,9 @@ struct troupe_http {
 	struct ac_exchange_header *headers; /* response headers, the newest first */
 	uint32_t invalid;                   /* number of request fields reported as invalid */
 
-	/* The feed to follow, if `want` is STREAM. Server-sent events are written to `text`; the
-	 * last event stays open until an id or a blank line follows. */
+	/* The feed to follow, if `want` is STREAM. Server-sent events are written to `text`.
+	 * `event_open` is true while the last of them still lacks its ending: an id line or a blank
+	 * line. */
 	struct troupe_http_feed feed;
 	bool event_open;
 

@@ -120,7 +120,8 @@ static void heap_move_list(
 
 void ac_heap_grow(struct ac_heap *heap, void *field, size_t count, size_t item_size)
 {
-	/* An emptied list gets a new array, because another field may now own the old one. */
+	/* A list whose count is 0 gets a new array, because another field may now own its old
+	 * array. */
 	if (heap->lists != NULL && count > 0) {
 		const struct heap_list *list = heap_slot(heap->lists, field);
 		uintptr_t items = (uintptr_t)heap_pointer_at(field);

@@ -96,13 +96,14 @@ static void describe_count_entity(struct ac_plan *plan, struct ac_plan_entity *e
 	uint64_t offset, const struct ps_record *record)
 {
 	if (offset == entity->ends) {
-		/* The tombstone's record has other events too, which a projection may have read
-		 * even if it was rebuilt since the deletion. */
+		/* The tombstone's record has other events too. Even a projection that was rebuilt
+		 * since the deletion may have read them, so report that this type loses data. */
 		if (record->event_count > 1) {
 			ac_removals_note_type(plan, entity->pid, false);
 		}
 		plan->frees_ids = true;
-		/* If `troupe sweep --free` names an entity, only its tombstone is counted. */
+		/* With `troupe sweep --free ENTITY`, only the named entity's tombstone is
+		 * counted. */
 		plan->counts.tombstones +=
 			!plan->request->frees || rt_bytes_is(entity->pid, plan->request->entity);
 	} else if (entity->seq != 0) {
@@ -114,9 +115,10 @@ static void describe_count_entity(struct ac_plan *plan, struct ac_plan_entity *e
 	}
 }
 
-/* Collects the people whose personal data a deleted entity holds, and stores them in the log of
- * removals once its tombstone is reached. Without the history, a later erasure could not tell whose
- * data the tombstone holds. Call this before describe_count_entity. */
+/* Collects the people whose personal data a deleted entity holds. When the scan reaches the
+ * entity's tombstone, stores them in the log of removals (removal_log.h). Once the entity's events
+ * are removed, a later erasure could not otherwise tell whose data the tombstone holds. Call this
+ * before describe_count_entity. */
 static void describe_owners(struct ac_plan *plan, struct ac_plan_entity *entity, uint64_t offset,
 	const struct ps_record *record)
 {

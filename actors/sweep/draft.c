@@ -29,7 +29,8 @@ struct ac_draft *ac_draft_new(struct ac_plan *plan, struct rt_bytes pid, uint64_
 	draft->pid = pid;
 	draft->id_hash = ac_id_hash(id);
 	draft->plan = plan;
-	draft->number = offset * plan->shard_count + plan->shard; /* unique in the cluster */
+	/* No two records in the cluster give the same number. */
+	draft->number = offset * plan->shard_count + plan->shard;
 	draft->type = marked.type;
 	if (plan->request->redaction == NULL) {
 		draft->personal = marked.personal;

@@ -12,8 +12,9 @@
 
 struct ac_draft;
 
-/* Creates a draft, which borrows `pid`. `offset` is the end of the shard's log; it makes this
- * patch's stand-ins (replacement values) differ from those of all other patches. */
+/* Creates a draft: the patch that is being computed for the entity `pid`, which is borrowed.
+ * `offset` is the end of the shard's log; it makes this patch's pseudonyms differ from those of all
+ * other patches. */
 struct ac_draft *ac_draft_new(struct ac_plan *plan, struct rt_bytes pid, uint64_t offset);
 void ac_draft_free(struct ac_draft *draft); /* does nothing if `draft` is NULL */
 

@@ -45,7 +45,8 @@ struct ac_draft {
 		struct pr_buffer seqs; /* sequence numbers of the changed events, as ",1,2" */
 		uint32_t events;
 	} * records;
-	/* The patch omits the records before index `first`, so that it fits into one log record. */
+	/* The patch omits the items of `records` before index `first`, so that it fits into one log
+	 * record. */
 	size_t first, count, cap, bytes;
 	bool redacted;
 };

@@ -7,7 +7,8 @@
 #include "runtime/base/array.h"
 #include "runtime/base/hash.h"
 
-#define KEYS_BYTES 200u /* limit for the metadata keys that a report lists */
+/* size limit of the reported list of metadata keys whose values an erasure leaves unchanged */
+#define KEYS_BYTES 200u
 #define TEXT_BASES 1000000u
 #define ERASED     "erased-"
 
@@ -34,9 +35,9 @@ static uint64_t *draft_numbers_of(struct ac_draft *draft, uint64_t hash)
 	return known->numbers;
 }
 
-/* Writes the replacement "erased-N-M" for a text. Equal texts get the same replacement, so that a
- * history still replays if the text is a key in the state. M is based on the clock, because N comes
- * from the log's offset, and a restored cluster reuses offsets. */
+/* Writes the pseudonym "erased-N-M" for an erased text. Equal texts get the same pseudonym, so that
+ * a history still replays if the state uses the text as a map key. N comes from the log's offset. M
+ * is based on the clock, which keeps pseudonyms distinct when a restored cluster reuses offsets. */
 static void draft_put_stand_in(
 	struct ac_draft *draft, const struct ac_value *value, struct rt_bytes text)
 {
@@ -256,9 +257,10 @@ void ac_draft_note_expired(struct ac_draft *draft)
 	}
 }
 
-/* Tracks whose personal data the entity holds, from the ids in an event. Values that came before
- * any id, as in an anonymous cart, belong to the first person named. Returns RT_E_AGAIN if that
- * person is being erased: the history must then be read again from its start. */
+/* Tracks whose personal data the entity holds, from the people's ids in an event. Personal values
+ * in events before the first such id, as in an anonymous shopping cart, belong to the first person
+ * named. Returns RT_E_AGAIN if that person is being erased: the history must then be read again
+ * from its start, to erase those values too. */
 static rt_err draft_note_owners(struct ac_draft *draft, struct ac_fields message)
 {
 	bool again = false;

@@ -57,9 +57,10 @@ static bool process_has_sent(const Troupe__Sweeps__Process *process, const struc
 	       ps_get_u32(record->command_id.data) == ac_process_key(process->name);
 }
 
-/* Returns true if the process manager may resend the record's command, and so needs its original
- * response. It may until its checkpoint has passed the triggering event and it has stored the
- * outcome. Its command ids begin with its key. */
+/* Returns true if the process manager sent the record's command and may resend it, so that the
+ * record is needed to answer the retry. It may resend until its checkpoint has passed the
+ * triggering event and it has stored the command's outcome. Its command ids are recognized by their
+ * prefix, the ac_process_key of its name. */
 static bool process_may_repeat(const struct ac_plan *plan, const Troupe__Sweeps__Process *process,
 	uint64_t offset, const struct ps_record *record)
 {
@@ -180,8 +181,8 @@ void ac_plan_spare_for(
 		kind, holder->name, command);
 }
 
-/* Only subscriptions are named in the report. A projection that misses events stops, and reports
- * that itself. */
+/* Notes, for the sweep's report, a subscription that loses unread events of this type. Projections
+ * are not named there: a projection that misses events stops, and reports that itself. */
 void ac_plan_note_missed(struct ac_plan *plan, struct rt_bytes type)
 {
 	for (size_t i = 0; i < plan->request->n_processes; i++) {

@@ -103,7 +103,8 @@ bool ac_marks_follow_deletion(struct ac_marks *marks, struct rt_bytes type)
 						    rt_bytes_is(type, personal.marks[k]->subject));
 		}
 	}
-	entry = ps_pid_table_put(&marks->types, type); /* The entry may have moved. */
+	/* Look the entry up again: the loop may have grown the table. */
+	entry = ps_pid_table_put(&marks->types, type);
 	entry->is_looked_up = true;
 	entry->is_owner = is_owner;
 	return is_owner;

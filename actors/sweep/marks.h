@@ -30,8 +30,8 @@ struct ac_marked_type {
 void ac_marks_init(struct ac_marks *marks, const struct ac_registry *registry,
 	const Troupe__Sweeps__Start *request);
 void ac_marks_done(struct ac_marks *marks);
-/* Returns the type with the markers of all its releases. The result is valid until
- * ac_marks_done. */
+/* Returns the aggregate type together with the fields that any of its releases marks as personal.
+ * The result is valid until ac_marks_done. */
 struct ac_marked_type ac_marks_of(struct ac_marks *marks, struct rt_bytes type);
 /* Returns true if other entities hold personal fields that belong to entities of this type, and so
  * are erased when such an entity is deleted. */

@@ -22,7 +22,9 @@ bool ac_pending_has_values(struct ac_marks *marks, const struct ps_timer *row);
  * subjects), outside their entities. That applies to a transaction's lock, and to an effect or
  * schedule for a type that has personal fields for that kind of subject. */
 bool ac_pending_may_be_copy(struct ac_plan *plan, const struct ps_timer *row);
-/* Sets plan->counts.pending and plan->pending_why, once the log is surveyed. Blocks on the disk. */
+/* Counts in plan->counts.pending the timers, effects and schedules that may still hold the values
+ * to be erased, and names the first in plan->pending_why. Call it after ac_plan_survey has read the
+ * log. Blocks on the disk. */
 RT_NODISCARD rt_err ac_pending_survey(struct ac_plan *plan);
 
 #endif

@@ -1,15 +1,18 @@
 /*
  * plan.h - decides which records of one shard a sweep removes. docs/removing.md has the rules.
  *
- *   survey: reads the log, and notes the entities that are deleted or have a retention rule
- *   (the leader patches the entities of an erasure or redaction, and the survey goes on)
- *   (the leader checks these entities, and sends them commands)
- *   describe: reads the log again, and makes one SweepRange at a time
+ * Planning has two phases, each a series of steps:
+ *
+ *   survey:   reads the log, and notes the entities that are deleted or have a retention rule
+ *   describe: reads the log again, and lists what to remove, in one SweepRange message at a time
+ *
+ * For an erasure or redaction, the shard's leader patches the affected entities, and the survey
+ * then goes on. Between the phases, the leader checks the noted entities, and sends them commands.
  *
  * Threads:  the steps block on the disk, and run on a reader thread. One thread at a time.
  * Requires: the shard has applied all its sweeps, and has indexed the log up to `committed`.
- * Memory:   AC_PLAN_BYTES for the entities. If they need more, only a part of them is swept.
- *           As much again for those that an erasure finds.
+ * Memory:   AC_PLAN_BYTES for the noted entities. If they need more, only some of them are swept.
+ *           Another AC_PLAN_BYTES for the entities that an erasure finds.
  */
 #ifndef ACTORS_SWEEP_PLAN_H
 #define ACTORS_SWEEP_PLAN_H
@@ -48,7 +51,8 @@ struct ac_plan_entity {
 	bool is_awaited; /* an unfinished saga needs records that were due for removal */
 };
 
-/* An entity that has a recent patch, or that this erasure or redaction is about. */
+/* An entity whose events were changed recently by a patch record, or that this erasure or redaction
+ * concerns. */
 struct ac_plan_touched {
 	struct rt_bytes pid;
 	uint64_t patched, patched_ms; /* offset and time of its newest patch, or 0 */
@@ -66,7 +70,9 @@ struct ac_plan_touched {
 	/* offset of its newest patch for the people or the entity that the request names */
 	uint64_t told;
 	bool is_changed, is_spared;
-	bool was_changed; /* a record with data to patch has been patched before */
+	/* one of the entity's records that this sweep has found was already changed by an earlier
+	 * patch */
+	bool was_changed;
 };
 
 struct ac_plan {
@@ -77,7 +83,7 @@ struct ac_plan {
 	uint32_t (*shard_of)(uint64_t hash, uint32_t shard_count);
 	const Troupe__Sweeps__Start *request;
 	uint64_t now_ms;
-	uint64_t committed; /* the last offset to look at */
+	uint64_t committed; /* the shard's committed offset; the plan ignores later records */
 	size_t bytes_max;   /* memory limit for `entities`; 0 means AC_PLAN_BYTES */
 
 	uint64_t next; /* the offset at which the next step begins; 0 before the first */
@@ -86,8 +92,9 @@ struct ac_plan {
 	/* Limits the sweep to a subset of the entities, to save memory: those whose hash equals
 	 * request->id in these bits. 0 selects all entities. */
 	uint64_t mask;
-	/* For each process manager: the first record with an event that it has not handled, and the
-	 * first with a command that it may send again; 0 if there is none. */
+	/* For each process manager, the offsets of the first records that it still needs: `event`,
+	 * with an event that it has not handled, and `command`, with a command that it may send
+	 * again; 0 if there is none. */
 	struct ac_plan_stop {
 		uint64_t event, command;
 	} * stops;
@@ -98,7 +105,9 @@ struct ac_plan {
 	char *missed_by;
 	struct ac_subjects subjects;
 	struct ps_pid_table touched;
-	uint64_t patched; /* offset of the newest patch for the same people or redacted entity */
+	/* offset of the newest existing patch for the people or the entity that this erasure or
+	 * redaction names */
+	uint64_t patched;
 	/* The sweep, or the counts that it reports, omit some entities or events. */
 	bool is_partial;
 	bool logs; /* AC_FEATURE_REMOVALS is on, so removals are logged */
@@ -117,8 +126,9 @@ struct ac_plan {
 	struct ac_replaced replaced;
 	Troupe__Sweeps__Counts counts;
 	char spared_why[RT_ERRINFO_TEXT];
-	bool frees_ids;         /* the sweep removes a tombstone, so an id can be reused */
-	struct rt_bytes packed; /* a SweepRange for the caller to take and free; or empty */
+	bool frees_ids; /* the sweep removes a tombstone, so an id can be reused */
+	/* a packed SweepRange (list of what to remove) for the caller to take and free; or empty */
+	struct rt_bytes packed;
 	struct rt_errinfo info;
 };
 
@@ -167,7 +177,8 @@ const Troupe__Sweeps__Process *ac_plan_find_holder(
 	const struct ac_plan *plan, struct rt_bytes type, bool passed_over);
 void ac_plan_spare_for(
 	struct ac_plan *plan, struct rt_bytes pid, const Troupe__Sweeps__Process *holder);
-/* Sets plan->missed_by if a subscription has not read events of this type that are removed. */
+/* Sets plan->missed_by if the sweep removes events of this type that a subscription has not
+ * read. */
 void ac_plan_note_missed(struct ac_plan *plan, struct rt_bytes type);
 /* Passes the next records from plan->next up to `upto` to `take`, and advances plan->next. A gap of
  * removed records comes as one placeholder at its last offset. `take` may return RT_E_FULL to end

@@ -90,8 +90,10 @@ void ac_removals_note_type(struct ac_plan *plan, struct rt_bytes pid, bool chang
 	note->table = AC_REMOVALS_ID;
 }
 
-/* Queues a deleted entity for the erasure of its personal fields in other entities. Protobuf merges
- * concatenated messages, so each entity appends a Subjects message; only the first has `kind`. */
+/* Queues a deleted entity, so that the personal fields that other entities hold about it are
+ * erased. The queue's row is one Subjects message per type. Protobuf merges concatenated messages,
+ * so each entity appends a message with its own hashed id, and only the first message has
+ * `kind`. */
 static void removals_add_owner(struct ac_plan *plan, struct rt_bytes type, struct rt_bytes id)
 {
 	Troupe__Sweeps__Subjects added = TROUPE__SWEEPS__SUBJECTS__INIT;
@@ -186,7 +188,8 @@ static void removals_end_entry(struct ac_plan *plan, size_t least)
 	removals_add_row(removals, name, &removals->entry);
 }
 
-/* Appends `part` to the current entry. Protobuf merges concatenated messages. */
+/* Appends the fields of `part` to the entry that is being built for the log of removals. This works
+ * because protobuf merges concatenated messages. */
 static void removals_extend_entry(struct ac_plan *plan, const Troupe__Removals__Entry *part)
 {
 	const struct rt_bytes packed = pr_pack(&part->base);
@@ -195,8 +198,9 @@ static void removals_extend_entry(struct ac_plan *plan, const Troupe__Removals__
 	removals_end_entry(plan, ENTRY_BYTES);
 }
 
-/* Adds a deleted entity to the current entry. The log of removals keeps these items forever, so
- * they go into packed protobuf fields, which need only one tag and length. */
+/* Adds a deleted entity's hash and offset to the entry that is being built for the log of removals.
+ * That log keeps them forever, so they go into packed protobuf fields, which need only one tag and
+ * length. */
 static void removals_add_deleted(struct ac_plan *plan, uint64_t hash, uint64_t offset)
 {
 	uint8_t item[10];

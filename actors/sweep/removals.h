@@ -1,7 +1,7 @@
 /*
- * removals.h - collects what a plan removes, as rows of the log of removals
- * (actors/system/removal_log.h) and of the meta group's tables. The leader stores them before it
- * completes the sweep, so nothing is removed without its entry.
+ * removals.h - collects what a sweep is going to remove from one shard, as rows for the log of
+ * removals (actors/system/removal_log.h) and for the key-value tables in the meta group. The
+ * shard's leader stores these rows before it completes the sweep, so no removal goes unlogged.
  *
  * Threads: one thread at a time.
  */

@@ -23,7 +23,9 @@ struct ac_intervals {
 struct ac_replaced {
 	struct ac_old_sweep {
 		uint64_t offset;
-		uint64_t first; /* for a SweepEnd, its sweep's first offset; 0 for a SweepRange */
+		/* If this record is the SweepEnd that completes a sweep: the offset of that sweep's
+		 * first record. 0 if it is a SweepRange, which lists what to remove. */
+		uint64_t first;
 		/* An interval around the log offsets that this sweep record describes and that no
 		 * later sweep describes again; from > upto if there are none. */
 		struct ac_interval needed;

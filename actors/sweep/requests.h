@@ -17,7 +17,8 @@ bool ac_rule_check(
 /* Checks the payload of the command Start or Rewrite. */
 bool ac_start_check(const struct ac_registry *registry, const Troupe__Sweeps__Start *start,
 	uint32_t shard_count, struct ac_call *call);
-/* Checks the subjects or the redaction against the types, so the catalog should be up to date. */
+/* Checks the people to erase, or the event to redact, against the known aggregate types. The node's
+ * copy of the catalog should therefore be up to date. */
 bool ac_rewrite_check(const struct ac_registry *registry, const Troupe__Sweeps__Start *start,
 	struct ac_call *call);
 

@@ -1,5 +1,5 @@
-/* retention.c - checks the surveyed entities a few at a time, and sends carry and delete
- * commands. */
+/* retention.c - applies the retention rules to the entities that a sweep has found in the log, a
+ * few at a time, by sending them carry and delete commands. */
 #include "actors/sweep/retention.h"
 
 #include "actors/call/sweep_calls.h"
@@ -21,7 +21,8 @@ enum task_stage {
 
 struct task {
 	struct ac_retention *retention;
-	struct ac_plan_entity *entity; /* NULL if the task is free */
+	/* the entity that the task works on; NULL if this task slot is unused */
+	struct ac_plan_entity *entity;
 	enum task_stage stage;
 	struct ac_request *request;
 	json_t *state; /* the state that replaying all events gives */
@@ -35,7 +36,8 @@ struct ac_retention {
 	void *arg;
 	struct rt_timer timer;
 	size_t cursor;
-	uint32_t *unserved; /* for each rule: number of consecutive UNAVAILABLE responses */
+	/* For each retention rule: how many calls in a row to its entities got UNAVAILABLE. */
+	uint32_t *unserved;
 	struct task tasks[TASKS];
 };
 

@@ -45,7 +45,7 @@ struct ac_rewrites {
 	struct ac_plan_touched *entity;
 	uint64_t until_ms;
 	struct rt_bytes trial;
-	uint64_t written; /* offset of the last patch */
+	uint64_t written; /* log offset of the last patch record that was written */
 	struct rewrite_read *reading;
 	uint64_t offset; /* offset of the last record that was read */
 	struct ac_draft *draft;
@@ -136,8 +136,8 @@ static void rewrite_write(struct ac_rewrites *rewrites)
 
 /* ---- testing the patch by a replay ---- */
 
-/* TOO_LARGE counts as success: the history has replayed, and only the state is too large to
- * send. */
+/* Handles the result of the trial replay of a patched entity. TOO_LARGE counts as success: the
+ * history has replayed, and only the resulting state is too large to send. */
 static void rewrite_tried(void *owner, const struct ac_call *call)
 {
 	struct ac_rewrites *rewrites = owner;

@@ -1,9 +1,10 @@
 /*
- * rewrites.h - patches the entities that the survey of an erasure or redaction has found.
+ * rewrites.h - writes a patch record for each entity in which an erasure or a redaction has found
+ * data to change.
  *
- * One entity at a time is held, so that its calls wait (actors/entity/hold.h). Its patch is written
- * only if the patched history replays, so a replacement value that breaks the aggregate does no
- * harm.
+ * It works on one entity at a time, whose calls wait meanwhile (actors/entity/hold.h). The patch is
+ * written only if the aggregate can replay the patched history, so a replacement value that breaks
+ * the aggregate does no harm.
  *
  * Threads: the shard's thread.
  */

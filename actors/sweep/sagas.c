@@ -1,4 +1,5 @@
-/* sagas.c - finds the runs that pin an entity, and the runs that may hold erased values. */
+/* sagas.c - finds the runs that keep a sweep from removing ("pin") an entity's records, and the
+ * runs that may hold erased values. */
 #include "actors/sweep/sagas.h"
 
 #include <stdio.h>
@@ -257,8 +258,9 @@ static void sagas_take_row(
 	}
 }
 
-/* A sweep rewrites a superseded row of a run as an entry that clears the row, although the run may
- * still exist. So such entries are ignored in a record that a sweep has changed. */
+/* Passes on the rows of saga runs that a record stores. A sweep replaces an outdated version of
+ * such a row by an entry that deletes the row, although the run may still exist. So deleting
+ * entries are ignored in a record that a sweep has changed. */
 void ac_sagas_take(struct ac_plan *plan, const struct ps_record *record)
 {
 	struct rt_bytes rest = record->timers, packed;

@@ -33,8 +33,9 @@ struct ac_pin {
 	char process[PR_ID_MAX + 1];
 };
 
-struct ac_sagas {      /* must be zeroed before use */
-	bool has_rows; /* the shard has had runs or watches */
+struct ac_sagas { /* must be zeroed before use */
+	/* the shard has at some time stored sagas' runs, or watches (runs' waits for events) */
+	bool has_rows;
 	/* some saga row in the log may hold a copy of a value that the erasure has changed */
 	bool has_copies;
 	/* the runs that are still stored, and whose rows may hold a value that was erased or
@@ -60,7 +61,9 @@ RT_NODISCARD rt_err ac_sagas_find_run(
 RT_NODISCARD rt_err ac_sagas_find_watch(
 	struct ac_plan *plan, struct rt_bytes pid, uint64_t before_seq, struct ac_pin *out);
 
-/* Returns true if the first of an erasure's two sweeps has reported the entity as changed. */
+/* An erasure takes two sweeps: the first changes entities, and the second removes old rows of the
+ * runs that involve them. Returns true if the first sweep has reported the entity `pid` as
+ * changed. */
 bool ac_sagas_have_changed(const struct ac_plan *plan, struct rt_bytes pid);
 /* Examines the stored rows of process managers' runs that a record sets or clears. Called in the
  * second of an erasure's two sweeps, which removes old rows of the runs that involve erased

@@ -14,7 +14,7 @@
 struct ac_subject {
 	struct rt_bytes key;  /* the kind, such as "customer", and the hash of the id */
 	struct rt_bytes name; /* such as "customer/42"; empty if only the hash is known */
-	size_t index;         /* index in the request; set only if `name` is */
+	size_t index;         /* the person's index in the erasure request; set only if `name` is */
 	uint64_t until_ms;
 	uint8_t hash[PR_TOKEN_HASH_BYTES]; /* SHA-256 of `name` */
 };
@@ -22,7 +22,8 @@ struct ac_subject {
 struct ac_subjects {
 	struct ac_marks marks;
 	struct ps_pid_table by_key, hashes;
-	uint64_t record_ms;       /* Unix time at which the current record was written */
+	/* Unix time at which the record that is being examined was written */
+	uint64_t record_ms;
 	struct pr_buffer key, id; /* scratch buffers */
 	/* A bit for each person to be erased, set once some record has named that person. It
 	 * outlives ac_subjects_done. */
@@ -39,11 +40,13 @@ bool ac_subjects_have_hash(struct ac_subjects *subjects, struct rt_bytes hash);
 /* Returns true if one of the people to be erased (the subjects) is of the kind that mark->subject
  * names, such as "customer". */
 bool ac_subjects_have_kind(struct ac_subjects *subjects, const Troupe__Work__Personal *mark);
-/* Returns the subject of kind mark->subject with this id hash, or NULL if there is none. */
+/* Returns the person to be erased who has this id hash and is of the kind that mark->subject names,
+ * such as "customer". Returns NULL if there is none. */
 const struct ac_subject *ac_subjects_find(
 	struct ac_subjects *subjects, const Troupe__Work__Personal *mark, uint64_t id_hash);
-/* Returns true if the message has the field mark->by. *out is then the subject that this field
- * names, or NULL if it names anybody else. */
+/* Returns true if the message has the field that says whose data the personal field `mark` holds
+ * (mark->by). *out is then the person to be erased whom that field names, or NULL if it names
+ * anybody else. */
 bool ac_subjects_read_owner(struct ac_subjects *subjects, const Troupe__Work__Personal *mark,
 	struct ac_fields message, const struct ac_subject **out);
 /* Returns true if the record names one of the subjects, or if this node cannot tell. */

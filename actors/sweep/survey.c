@@ -1,5 +1,6 @@
-/* survey.c - the first phase of a plan: finds how far the sweep reaches, what process managers
- * still need, where each entity's history may be cut, and which entities an erasure concerns. */
+/* survey.c - the first phase of planning a sweep: finds how far into the log the sweep reaches,
+ * which records process managers still need, how much of each entity's history may be removed, and
+ * which entities an erasure concerns. */
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -28,7 +29,8 @@ static bool survey_is_only(const struct ac_plan *plan, struct rt_bytes pid)
 	return rt_bytes_is(pid, plan->request->entity);
 }
 
-/* Returns true if the entity is in the subset that plan->mask selects, or the request names it. */
+/* Returns true if the sweep covers the entity: the request names it, or its hash is in the subset
+ * that plan->mask selects to save memory (survey_halve). */
 static bool survey_includes(const struct ac_plan *plan, struct rt_bytes pid)
 {
 	return plan->mask == 0 || survey_is_only(plan, pid) ||
@@ -165,10 +167,11 @@ static rt_err survey_try_cut(struct ac_plan *plan, struct ac_plan_entity *entity
 	return RT_OK;
 }
 
-/* Tracks whose personal data the entity holds (actors/call/owners.h). Returns false for a carry (a
- * record that restates the state) that alone does not name all these owners, because an owner
- * changed since the last survey or a field was declared personal later. An erasure could then miss
- * them once the older events are gone, so the carry command must be sent again. */
+/* Tracks the entity's owners: the people whose personal data it holds (actors/call/owners.h).
+ * Returns false for a carry (a record that restates the state) that does not name all owners by
+ * itself, because an owner changed since the last scan of the log, or a field was declared personal
+ * later. An erasure could then miss an owner once the older events are gone, so the carry command
+ * must be sent again. */
 static bool survey_note_owners(
 	struct ac_plan *plan, struct ac_plan_entity *entity, const struct ps_record *record)
 {

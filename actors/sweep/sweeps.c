@@ -1,9 +1,10 @@
 /*
- * sweeps.c - takes a shard's plan through its stages, and reports on it. WAITING lasts until the
- * log is indexed and earlier sweeps are applied.
+ * sweeps.c - takes the planning of one shard's sweep (plan.h) through its stages, and reports the
+ * progress. WAITING lasts until the log is indexed and earlier sweeps are applied. Only an erasure
+ * or a redaction enters REWRITING, which writes its patches.
  *
  *   WAITING ------------------------------> READING --> CHECKING --> PLANNING --> NOTING --> ENDED
- *      ^--patches were written-- REWRITING <--'  (an erasure or a redaction)
+ *      ^--patches were written-- REWRITING <--'
  */
 #include "actors/sweep/sweeps.h"
 
@@ -54,7 +55,8 @@ struct run {
 	struct ac_catalog_need catalog;
 	struct ac_rewrites *rewrites;
 	uint32_t rounds;
-	uint64_t hurried; /* the offset for which indexing was last forced */
+	/* the offset up to which this sweep last asked the indexer to index at once */
+	uint64_t hurried;
 	struct ac_retention *retention;
 	struct ac_request *noting;
 	/* cursor in plan.removals.notes: the next row to store in the meta group */
@@ -293,7 +295,8 @@ static void run_surveyed(struct run *run)
 		&run->sweeps->port, run->sweeps->options.is_open, run_rewritten, run});
 }
 
-/* Takes ownership of `answer`. Returns the record's offset, or 0 if memory is short. */
+/* Appends one of the sweep's records to the log. Takes ownership of `answer`, the record's packed
+ * content. Returns the record's offset, or 0 if memory is short. */
 static uint64_t run_append(struct run *run, enum ps_kind kind, struct rt_bytes answer)
 {
 	struct ac_shard *shard = run->shard;

@@ -113,7 +113,8 @@ static bool consumer_table_answer(
 {
 	(void)query;
 	(void)message;
-	out->message_limit = out->limit; /* A table may be larger than an ordinary reply. */
+	/* Raise the reply's size limit: the whole table may exceed the usual one. */
+	out->message_limit = out->limit;
 	consumer_table_save(state, out);
 	return true;
 }

@@ -23,8 +23,9 @@
 uint32_t ac_process_key(const char *name);
 uint32_t ac_process_key_of(struct rt_bytes name);
 
-/* Returns the number of times that the shard's log forked before `offset` (Parted in
- * progress.proto). Command ids contain that number. `progress` may be NULL. */
+/* Returns how often the shard's log forked before `offset`: how often `troupe cluster recover` made
+ * it continue with different records (Parted in progress.proto). A process manager's command ids
+ * contain that number. `progress` may be NULL. */
 uint32_t ac_progress_forks_before(
 	const Troupe__Process__Progress *progress, uint32_t shard, uint64_t offset);
 /* Returns true if an operator has asked to skip the record at this shard and offset. */

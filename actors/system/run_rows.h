@@ -83,10 +83,12 @@ uint32_t ac_run_process_key(struct rt_bytes process);
 /* Parses the name of a queue of stored rows. Returns AC_RUN_QUEUE_NONE unless that queue holds
  * runs' Head rows or backlog rows. */
 bool ac_run_name_parse(struct rt_bytes text, struct ac_run_name *out);
-/* Returns AC_RUN_QUEUE_NONE unless `text` is the queue of a Head or a backlog row. */
+/* Parses the name of a queue of stored rows. Returns AC_RUN_QUEUE_NONE unless the queue holds runs'
+ * main rows (Head), or backlog rows, which say that an entity has queued runs. */
 enum ac_run_queue ac_run_queue_parse(struct rt_bytes text);
 
-/* The error of a run that a restore has suspended. It is stored, and identifies such runs. */
+/* The error text of a run that a restore has suspended. The text is stored with the run, and is how
+ * such runs are recognized. */
 #define AC_RUN_HELD_FOR_ERASURE                                                               \
 	"its journal may hold values that were erased after the restore point, and it could " \
 	"send them; skip or cancel the run, or continue it"

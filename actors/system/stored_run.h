@@ -15,12 +15,14 @@
 
 struct ac_stored_row {
 	struct ac_run_name name;
-	struct rt_bytes run;      /* the name of the run's main row, its Head */
-	struct rt_bytes entity;   /* persistence id of the entity whose event began the run */
-	Troupe__Rows__Head *head; /* NULL for an Op row, and for a row that is cleared */
-	Troupe__Rows__Op **ops;   /* the operations in this row */
+	struct rt_bytes run;    /* the name of the run's main row, its Head */
+	struct rt_bytes entity; /* persistence id of the entity whose event began the run */
+	/* NULL if the row holds a single operation (Op), or is being deleted */
+	Troupe__Rows__Head *head;
+	Troupe__Rows__Op **ops; /* the run's stored operations that this row contains */
 	size_t op_count;
-	Troupe__Rows__Op *own; /* the single operation of an Op row */
+	/* in a row that stores a single operation (an Op row): that operation */
+	Troupe__Rows__Op *own;
 };
 
 /* Fills in `name`, `run` and `entity`. Returns false unless the row is a run's main row (Head) or
@@ -40,9 +42,9 @@ struct ac_op_targets {
  * transaction, and none for other operations. */
 void ac_op_find_targets(const Troupe__Rows__Op *op, struct ac_op_targets *out);
 
-/* A run's Head.unjournaled lists commands that took effect although the run's rows for them are
- * lost. Each item has this size: the number in the command's id, and a hash of the target
- * entity. */
+/* The size of one item of Head.unjournaled, a run's list of the commands that took effect although
+ * the run's rows for them are lost. An item is the command's number within the run, as in its
+ * command id (2 bytes), and a hash of the target entity (8 bytes). */
 #define AC_UNJOURNALED_BYTES 10u
 static inline void ac_unjournaled_put(
 	uint8_t at[AC_UNJOURNALED_BYTES], uint32_t slot, struct rt_bytes pid)

@@ -29,9 +29,10 @@ enum ac_place {
 enum ac_recovery_fate {
 	/* kept: a shard's data up to the restore point, and all of the meta group's */
 	AC_RECOVERY_KEEPS,
-	AC_RECOVERY_ROWS,    /* of a key-value table, the last row of each key is kept */
-	AC_RECOVERY_ADJUSTS, /* dedicated code reconciles the data with the logs */
-	AC_RECOVERY_DROPS    /* dropped, because it is rebuilt or describes the old cluster */
+	AC_RECOVERY_ROWS, /* of a key-value table, the last row of each key is kept */
+	/* code written for this kind of data makes it agree with the surviving logs */
+	AC_RECOVERY_ADJUSTS,
+	AC_RECOVERY_DROPS /* dropped, because it is rebuilt or describes the old cluster */
 };
 
 enum ac_sweep_fate {
@@ -40,7 +41,8 @@ enum ac_sweep_fate {
 	/* a sweep removes the item once it has ended, or a newer one has replaced it */
 	AC_SWEEP_WHEN_ENDED,
 	AC_SWEEP_COMPACTS, /* the entity gets the command "Carry", and older events are removed */
-	AC_SWEEP_FOLLOWS   /* derived from the logs, so it changes with them */
+	/* the data is derived from the logs, so it changes when they are swept */
+	AC_SWEEP_FOLLOWS
 };
 
 enum ac_erasure_fate {

@@ -45,14 +45,17 @@ struct ac_queue {
 	/* `of_sender` is scratch for leases.c: how many of the queue's effects one sending node has
 	 * leased */
 	uint32_t in_flight, of_sender;
-	struct ps_due front; /* all rows before this position have been read */
+	/* The queue's stored rows before this position have been read into memory. */
+	struct ps_due front;
 	/* The queue position of the earliest timer that was evicted from memory after failing, and
 	 * must be read from the store again. */
 	struct ps_due again;
 	/* when to read the evicted timers back from the store, starting at `again` */
 	uint64_t again_ms;
-	uint64_t retry_ms;   /* no retry in the heap is due later than this */
-	uint32_t backoff_ms; /* the last delay that again_ms was set to; grows on failures */
+	/* an upper bound for the retry times of the failed timers in this queue's heap */
+	uint64_t retry_ms;
+	/* the last delay before rereading evicted timers (again_ms); grows on failures */
+	uint32_t backoff_ms;
 	/* These fields are only for queues of effects. skips.c sets them when a sending node asks
 	 * the leader to pass over the effects for some URLs ("skips"). */
 	uint64_t skipped_until_ms; /* no rows of the queue are read before this time */
@@ -98,7 +101,8 @@ struct ac_timer_cache {
 	uint32_t mask, count, failing;
 	/* Timers whose rows may not be in the store yet, in the order in which they were set. */
 	TAILQ_HEAD(, ac_timer) unindexed;
-	struct ac_timer *open; /* the first unindexed timer that is not committed */
+	/* the first timer in `unindexed` whose record is not committed yet */
+	struct ac_timer *open;
 	TAILQ_HEAD(, ac_queue) queues;
 	LIST_HEAD(, ac_timer) leased;
 };

@@ -207,7 +207,9 @@ static void leases_renew(struct ac_timers *timers, Troupe__Timers__Take *take)
 			continue;
 		}
 		timer->at_ms = ac_timers_now_ms(timers) + LEASE_MS;
-		if (take->most == 0 && take->wait_ms == 0) { /* The sender is shutting down. */
+		/* A poll that takes no effects and does not wait means that the sending node is
+		 * shutting down. */
+		if (take->most == 0 && take->wait_ms == 0) {
 			leases_note_unreported(timers, timer);
 		}
 		if (take->n_holds == 0 || bsearch(&timer->due.ticket, take->holds, take->n_holds,
@@ -320,7 +322,8 @@ static uint64_t leases_backoff_ms(const struct ps_timer *effect, uint64_t asked_
 					   : AC_TIME_MAX_MS;
 }
 
-/* Returns true if the effect must be retried. effect->due_ms is then the time of the retry. */
+/* Decides whether an effect is retried after the reported attempt. If so, returns true, and
+ * effect->due_ms is the time of the retry. */
 static bool leases_schedule_retry(
 	struct ac_timers *timers, struct ps_timer *effect, const Troupe__Timers__Try *attempt)
 {

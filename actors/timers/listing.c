@@ -14,7 +14,9 @@
 #define ANSWER_BYTES  (512u * 1024u)
 #define ANSWER_FIELDS 30000u /* stays below the limit of protobuf validation, PR_FIELDS_MAX */
 #define ITEM_FIELDS   20u
-#define WARNINGS_MAX  (RT_RULE_WARNINGS + 1) /* those about a schedule's rule, and one from Add */
+/* Most warnings for one listed item: those about a schedule's rule, and one that the command Add
+ * may append. */
+#define WARNINGS_MAX  (RT_RULE_WARNINGS + 1)
 /* length of an item's sort key: its due time, tie-breaking ticket and shard, in hex */
 #define PLACE_CHARS   36u
 #define NOBODY_SENDS  "no node sends effects: start one with --effects-allow HOST"
@@ -190,7 +192,8 @@ static Troupe__Timers__Item *gathering_add(
 	struct ac_scan *scan = gathering->scan;
 	Troupe__Timers__Item *item = ac_listing_item(scan, timer);
 	if (scan->failures != NULL) {
-		/* Set the state here, because an evicted timer has no error in memory. */
+		/* Only failing timers are listed. Set the state here, because a timer that has left
+		 * the cache no longer has its error. */
 		item->state = listing_word(scan, "failing");
 	}
 	gathering->items[gathering->count++] = item;

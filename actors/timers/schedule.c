@@ -32,8 +32,11 @@ struct sending {
 	/* the current time according to a node whose clock is ahead of the others but may be right;
 	 * 0 if the clocks agree */
 	uint64_t ahead_ms;
-	bool ambiguous; /* true if ahead_ms would lead to a different decision than time_ms */
-	/* the rule's next time after set.due_ms, and after time_ms */
+	/* true if the firing should wait, because ahead_ms and time_ms disagree on whether to send
+	 * it or on when the next one is due */
+	bool ambiguous;
+	/* the first time at which the rule fires after set.due_ms (following_ms), and after time_ms
+	 * (next_ms) */
 	uint64_t following_ms, next_ms;
 	rt_err err;
 	struct rt_errinfo info;
@@ -56,7 +59,8 @@ static void sending_write(struct sending *sending)
 		rt_bytes_str(cause));
 }
 
-/* Ends the run. An empty `why` means success, and sending->set is then stored as the schedule. */
+/* Ends one firing of a schedule. An empty `why` means success; sending->set, the updated schedule,
+ * is then stored. */
 static void sending_end(struct sending *sending, struct rt_bytes why)
 {
 	struct ac_timers *timers = sending->timers;
@@ -65,7 +69,8 @@ static void sending_end(struct sending *sending, struct rt_bytes why)
 		why = rt_bytes_str("disk space is low");
 	}
 	if (!ac_fire_is_back(timers, sending->timer)) {
-		/* An operator has changed the schedule, or another node now leads the shard. */
+		/* Nothing to store: an operator has changed the schedule, or another node now leads
+		 * the shard. */
 	} else if (why.size > 0) {
 		ac_fire_failed(timers, sending->timer, why);
 	} else {
@@ -187,8 +192,8 @@ static void sending_has_rule(struct ps_job *job)
 	} else if (sending_defer(sending, late)) {
 		return;
 	} else if (late && several) {
-		/* Several runs were missed, and one is sent for all. Store its due time first, so
-		 * that a new leader derives the same command id. */
+		/* Several occurrences were missed, and one command is sent for all. Store its due
+		 * time first, so that a new leader derives the same command id. */
 		sending->set.due_ms = sending->time_ms;
 		sending_end(sending, (struct rt_bytes){0});
 	} else {

@@ -107,7 +107,8 @@ static rt_err edit_add(struct ac_scan *scan, struct edit *edit, const struct rt_
 				: schedule_merge(*schedule, &old, scan->now_ms);
 	}
 	edit->item = ac_listing_item(scan, &shown);
-	/* Replace the warnings: the rule as typed gives better ones than the stored rule. */
+	/* Replace the item's warnings by those for the calendar rule as the user typed it, which
+	 * are more helpful than those for its stored form. */
 	edit->item->n_warnings = 0;
 	for (uint32_t i = 0; rt_rule_warning(rule, i) != NULL; i++) {
 		ac_listing_warn(scan, edit->item, rt_rule_warning(rule, i));
@@ -139,7 +140,9 @@ static rt_err edit_resume(struct ac_scan *scan, struct ps_timer *schedule)
 					       "the schedule's rule never fires again");
 }
 
-/* Collects the rows of a schedule and of its extra runs, whose names sort right after its name. */
+/* Collects the stored row of a schedule, and the rows of the extra firings that an operator has
+ * requested. Their names are the schedule's name, AC_RUN_MARK and a suffix, so they sort right
+ * after it. */
 static bool edit_visit(void *arg, const struct ps_timer_row *row)
 {
 	struct ac_scan *scan = arg;
@@ -209,7 +212,8 @@ static void edit_write(struct ac_scan *scan, struct edit *edit)
 	ac_edits_answer(scan, 1, edit->item);
 }
 
-/* Adds a warning that says what replacing `old` does to its pause, or to its due run. */
+/* Adds a warning to the response if the replaced schedule, `old`, is paused and so stays paused, or
+ * has a firing due that the change affects. */
 static void edit_warn(
 	struct ac_scan *scan, struct edit *edit, const struct ps_timer *old, uint64_t now_ms)
 {
@@ -260,7 +264,8 @@ static void edit_done(struct ac_scan *scan)
 		ac_call_fail(scan->call, TROUPE__CODE__CODE_NOT_FOUND,
 			"there is no schedule \"%s\"", scan->ask->name);
 	} else if (verb != AC_OP_TIMERS_ADD && now->due.ticket != edit->ticket) {
-		/* The schedule has fired or changed since its row was written, so start over. */
+		/* The schedule has fired or changed since the stored version that this call read,
+		 * so start over. */
 		ac_timers_call(scan->timers, scan->call);
 		return;
 	} else if (ac_timers_may_write(scan->timers, scan->call)) {

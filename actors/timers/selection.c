@@ -1,8 +1,9 @@
 /*
  * selection.c - filters timers by type, name and state, for the query Timers and the command Clear.
  *
- * Only memory knows that a timer is failing, and rows are read on another thread. So the shard's
- * thread notes the failing timers just before the read.
+ * A timer's stored row does not say whether its command keeps failing; only the shard's thread
+ * knows that. The rows are read on another thread, so the shard's thread lists the failing timers
+ * just before the read.
  */
 #include "actors/timers/timers_core.h"
 #include "runtime/base/array.h"
@@ -10,7 +11,7 @@
 #include "runtime/base/search.h"
 
 struct known {
-	uint64_t ticket; /* must be first, for rt_compare_u64 */
+	uint64_t ticket; /* identifies the timer (ps_ticket); must be first, for rt_compare_u64 */
 	bool failed;
 };
 
@@ -18,8 +19,8 @@ struct ac_failures {
 	struct known *known; /* the timers in memory that are due */
 	size_t count;
 	bool sorted;
-	/* A timer that is due in this range but is not in memory was evicted because it failed
-	 * (fire.c). */
+	/* A timer whose due time is between `from` and `to`, but that is not in memory, was evicted
+	 * because firing it failed (fire.c). */
 	struct ps_due from, to;
 	uint64_t due_ms; /* timers that are due after this time are not selected */
 };

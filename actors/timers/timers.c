@@ -12,13 +12,17 @@
 #define RECORD_PID    AC_TIMERS_TYPE "|" AC_TIMERS_ALL
 #define FIRINGS       4096u /* most timer commands in flight, for all shards together */
 #define FIRINGS_LEAST 32u
-#define FIRINGS_MOST  512u /* cap per shard, because all may go to one entity's mailbox */
+/* Most timer commands in flight for one shard, because all may go to one entity's mailbox. */
+#define FIRINGS_MOST  512u
 #define SENDINGS_MOST 64u
 #define STEPS         256u /* most timers fired per queue and pass, so that other work can run */
 #define KEPT          256u /* indexed timers that each queue keeps in memory */
-#define FEW           64u  /* the next page is read when a queue has fewer timers in memory */
+/* more timers are read from disk when a queue has fewer than this many in memory */
+#define FEW           64u
 #define FEW_EFFECTS   8u
-#define PAUSE_MS      20u /* poll interval while leadership moves or the time is unknown */
+/* How often to check again during a leadership transfer, or while the cluster's time is briefly
+ * unknown. */
+#define PAUSE_MS      20u
 #define STEP_MS       100 /* a clock jump of more than this means that the clock was set */
 #define UNSERVED_MS   30000u
 #define WARN_MS       60000u
@@ -26,7 +30,7 @@
 /* ---- the loop that fires timers and reads ahead ---- */
 struct timers_turn {
 	struct ac_timers *timers;
-	uint64_t time_ms;  /* lower bound of the current time */
+	uint64_t time_ms;  /* lower bound of the true time, given that clocks may differ */
 	uint64_t after_ms; /* delay until the next pass; UINT64_MAX if none is needed */
 };
 
@@ -93,7 +97,8 @@ static void timers_age(struct ac_timers *timers)
 	}
 }
 
-/* Serves each queue once. A due timer that cannot fire now waits for the next ac_timers_wake. */
+/* Makes one pass over the shard's timer queues, and fires the due timers. A due timer that cannot
+ * fire now waits for the next ac_timers_wake. */
 static void timers_turn_queues(struct timers_turn *turn)
 {
 	struct ac_timers *timers = turn->timers;
@@ -404,7 +409,8 @@ void ac_timers_lead(struct ac_timers *timers)
 	timers->led_ms = timers->agreed_ms = ac_timers_now_ms(timers);
 	timers->taken_ms = 0;
 	timers->unreported = ps_ticket(shard->tail + 1, 0);
-	/* Records from this node's earlier terms may have been truncated from the log. */
+	/* Cap the offset of the last record with timers: that record may have been truncated since
+	 * this node last led. */
 	shard->timers_offset =
 		shard->timers_offset < shard->tail ? shard->timers_offset : shard->tail;
 	timers->inherited = timers->committed = shard->timers_offset;

@@ -37,13 +37,15 @@ struct ac_scan {
 	uint64_t offset; /* the scan waits until the index covers the log up to this offset */
 	uint64_t now_ms; /* wall-clock time at the start of the scan */
 	uint64_t swept;  /* the last applied sweep at the start of the scan */
-	uint32_t term;   /* timers->term at the start of the scan */
+	/* timers->term, the count of lost leaderships (not Raft's term), at the start of the
+	 * scan */
+	uint32_t term;
 	uint32_t shard;
 	const struct ac_registry *registry;
 	/* Optional; runs on the shard's thread just before `read`. */
 	void (*begin)(struct ac_scan *scan);
-	/* Runs on a reader thread. walk.arg is the scan, and the default visitor keeps every
-	 * row. */
+	/* Reads the timers, on a reader thread. walk->arg is the scan. Unless this function
+	 * replaces walk->visit, every visited row is added to `rows`. */
 	rt_err (*read)(struct ac_scan *scan, struct ps_timer_walk *walk);
 	/* Runs on the shard's thread if `read` succeeded and this node still leads. The scan is
 	 * freed afterwards. */
@@ -68,8 +70,11 @@ struct ac_scan {
 struct ac_scans {
 	TAILQ_HEAD(, ac_scan) waiting;
 	struct ps_barrier barrier;
-	bool reading, barred;      /* true while a scan, or `barrier`, is in flight */
-	bool pages;                /* true while a scan for a page is queued or in flight */
+	/* `reading` is true while a scan is in flight, and `barred` while `barrier` is. */
+	bool reading, barred;
+	/* true while a scan that loads a queue's next timers (ac_scans_page) is queued or in
+	 * flight */
+	bool pages;
 	uint64_t backoff_until_ms; /* no scan starts before this time, after a failed read */
 };
 struct ac_scan *ac_scan_new(
@@ -78,7 +83,8 @@ void ac_scan_free(struct ac_scan *scan);
 /* A row visitor that copies the row into the scan. Returns false once the scan is full. */
 bool ac_scan_keep(void *scan, const struct ps_timer_row *row);
 void ac_scans_add(struct ac_scan *scan);
-/* Starts a scan that finds the queues in the store, and the first row of each. */
+/* Starts a scan that finds the shard's stored queues of timers and effects, and the first row of
+ * each queue. */
 void ac_scans_survey(struct ac_timers *timers);
 /* Starts a scan that checks whether any effects are still parked. */
 void ac_scans_recount(struct ac_timers *timers);
@@ -106,7 +112,9 @@ struct ac_timers {
 	/* 0 if no effect is parked (in the dead-letter queue); otherwise one was parked at this
 	 * offset or later. */
 	uint64_t parked;
-	bool recounts; /* true if effects have left the parked queue, so `parked` must be checked */
+	/* true if effects have stopped being parked, so it must be checked whether any still is
+	 * (`parked`) */
+	bool recounts;
 
 	struct rt_timer wake;
 	bool soon;       /* true if `wake` is set to fire at once */
@@ -117,7 +125,9 @@ struct ac_timers {
 
 	/* Timer commands in flight, including those of earlier terms, and their limit. */
 	uint32_t firings, firings_most;
-	uint32_t sendings; /* runs of schedules in flight, including those of earlier terms */
+	/* commands in flight that schedules have sent, including those sent in earlier Raft
+	 * terms */
+	uint32_t sendings;
 	uint64_t fired, warned_ms;
 	char error[AC_TIMER_ERROR_MAX + 1]; /* error of the last timer that failed */
 
@@ -205,7 +215,8 @@ void ac_leases_conclude(struct ac_timers *timers, const struct ps_timer *effect,
 	const struct ps_timer *becomes, const struct ac_outcome *outcome);
 
 /* ---- admin_request.c ---- */
-/* Returns true if the request is a Retry of one named timer rather than of effects. */
+/* Returns true if the request is the operators' call Retry for one named timer. Other Retry calls
+ * select effects, by key, by destination or all of them. */
 static inline bool ac_ask_releases(enum ac_operation_id verb, const Troupe__Timers__Ask *ask)
 {
 	return verb == AC_OP_TIMERS_RETRY && ask->name[0] != '\0' && ask->key[0] == '\0' &&
@@ -224,7 +235,8 @@ enum ac_selected {
 	AC_SELECTED_UNTRIED,
 	AC_SELECTED_TOO_LATE /* not selected, and neither is any timer that is due later */
 };
-/* Prepares the scan for filtering by state. Call it before ac_scans_add. */
+/* If the request lists only failing timers, arranges for the scan to note which timers have failed.
+ * Call it before ac_scans_add. */
 void ac_selection_begin(struct ac_scan *scan);
 /* Matches a row against the request's fields type, commands, name, state and within_ms. Runs on the
  * reader thread. */
@@ -234,7 +246,7 @@ enum ac_selected ac_selection_judge(struct ac_scan *scan, const struct ps_timer_
 void ac_listing_begin(struct ac_scan *scan);
 /* Builds the listing item for a timer, in the scan's arena. Any thread may call this. */
 Troupe__Timers__Item *ac_listing_item(struct ac_scan *scan, const struct ps_timer *timer);
-/* Appends a sentence to the warnings of a schedule's item. */
+/* Appends a sentence to the warnings in `item`, a schedule's entry in a listing. */
 void ac_listing_warn(struct ac_scan *scan, Troupe__Timers__Item *item, const char *sentence);
 void ac_listing_pause(struct ac_scan *scan, Troupe__Timers__Item *item);
 void ac_edits_begin(struct ac_scan *scan);
@@ -245,8 +257,8 @@ const struct ac_timer *ac_edits_current(
 /* Responds, once the edit is committed, with the number of changes and with `item`, which may be
  * NULL. */
 void ac_edits_answer(struct ac_scan *scan, uint64_t changed, Troupe__Timers__Item *item);
-/* Prepares the scan for an edit of a schedule. Returns false, with the call failed, if the request
- * is invalid. */
+/* Prepares `scan`, the read of timer rows from disk, for an operator's change to a schedule.
+ * Returns false, with the call failed, if the request is invalid. */
 bool ac_schedule_edits_begin(struct ac_scan *scan);
 
 #endif

@@ -47,9 +47,10 @@ void ac_chain_set_unreachable(struct ac_txn *txn, bool is_unreachable)
 	txn->is_unreachable = is_unreachable;
 }
 
-/* Builds the record that releases the lock of an aborted part. A process manager must get the same
- * result on a retry, so its first part stores that there was a refusal. The reason is stored only
- * with the part that refused, so that erasing that entity also erases the reason. */
+/* Builds the record that releases the lock of an aborted part. A process manager that retries the
+ * transaction must get the same result, so the record of the transaction's first part stores that
+ * there was a refusal. The reason is stored only with the part that refused, so that erasing that
+ * entity also erases the reason. */
 static struct ps_record chain_discard(const struct ac_txn *txn, const struct ps_record *prepared)
 {
 	struct ps_record record = {.kind = PS_KIND_COMMAND,

@@ -74,8 +74,9 @@ static bool load_visit_record(void *arg, uint64_t offset, struct rt_bytes bytes)
 	return true;
 }
 
-/* Reads the indexed rows, and then the records that are not indexed yet. Starts over if the index
- * advances meanwhile, because a sweep may rewrite records once they are indexed. */
+/* Reads the shard's transaction locks and verdicts: first from the index, and then from the records
+ * that are not indexed yet. Starts over if the index advances meanwhile, because a sweep may
+ * rewrite records once they are indexed. */
 static void load_work(struct ps_job *job, struct ps_store *store)
 {
 	struct ac_load *load = (struct ac_load *)job;
@@ -185,8 +186,9 @@ bool ac_load_tick(struct ac_together *together, struct ac_shard_txns *txns)
 	return load != NULL && load->retry_ms != 0;
 }
 
-/* Restores a lock or a verdict from its row. The row was validated with its record, and a node
- * wrote its contents under a checksum. */
+/* Restores a transaction's lock or verdict from the timer row that stores it. The row should be
+ * well formed: it was validated as part of its record, and its contents were written by a node and
+ * are covered by a checksum. */
 static void load_take_row(
 	struct ac_together *together, struct ac_shard *shard, const struct load_row *row)
 {

@@ -27,7 +27,8 @@ void ac_row_put(const struct ps_together *of, struct ps_timer row, struct pr_buf
 	row.pid = rt_bytes_str(PS_TOGETHER_PID);
 	if (row.what.size > 0) {
 		row.queue = rt_bytes_str(PS_TOGETHER_QUEUE);
-		row.due_ms = 1; /* 0 would clear the row; timers in this queue never fire. */
+		/* The row is stored as a timer that never fires; a due time of 0 would clear it. */
+		row.due_ms = 1;
 	}
 	const size_t size = ps_timer_size(&row);
 	uint8_t *packed = size <= sizeof(small) ? small : RT_MUST(malloc(size));
@@ -66,8 +67,9 @@ static struct rt_bytes part_pack_next(const struct ac_txn *txn)
 	return ac_step_pack(&next, 1);
 }
 
-/* Writes the lock record. The lock's row holds `head`, the record that the command would have
- * written outside a transaction. Returns NULL, or an error text. */
+/* Appends the record that locks the entity for this part of the transaction. That record has a row
+ * which holds `head`, the record that the command would have written outside a transaction. Returns
+ * NULL, or an error text. */
 static const char *part_prepare(struct ac_txn *txn, struct ac_entity *entity,
 	struct ps_record *head, const struct ac_decision *decision)
 {
@@ -133,8 +135,9 @@ static const char *part_write(struct ac_entity *entity, struct ac_call *call,
 	return wrong;
 }
 
-/* Stores the failure of a later part before the failure is reported. Otherwise a duplicate of the
- * same "$Part" call could still be accepted after the earlier parts have been discarded. */
+/* Stores the failure of a transaction's part other than the first, before the failure is reported.
+ * Otherwise a duplicate of the same "$Part" call could still be accepted after the earlier parts
+ * have been discarded. */
 static void part_write_failure(struct ac_txn *txn)
 {
 	struct ac_host *host = txn->shard->host;
@@ -160,7 +163,8 @@ static void part_write_failure(struct ac_txn *txn)
 
 /* ---- handling the entity's result ---- */
 
-/* Handles a part for which the entity wrote no record, because the part failed or is a retry. */
+/* Handles a transaction's part for which the entity wrote no record, because the part's command
+ * failed or is a retry. */
 static void part_take_unwritten(struct ac_txn *txn)
 {
 	struct ps_together *together = &txn->part.together;

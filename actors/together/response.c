@@ -172,8 +172,9 @@ static void response_recall(struct ac_txn *txn, uint32_t position)
 	rt_bytes_free(packed);
 }
 
-/* Fills `answers` by part. Returns the position of the first missing response that the caller
- * needs, or 0 if none is missing. */
+/* Fills `answers` with the parts' responses, indexed by part. The caller needs all of them if the
+ * transaction succeeded, and otherwise only the failed part's. Returns the index of the first
+ * needed response that is missing, or 0 if none is missing. */
 static uint32_t response_collect(const struct ac_txn *txn, struct pr_answer answers[PR_PARTS_MAX])
 {
 	const struct ps_together *together = &txn->part.together;
@@ -194,7 +195,7 @@ static void response_complete(struct ac_txn *txn)
 	struct pr_answer answers[PR_PARTS_MAX] = {0};
 	const uint32_t missing = txn->caller != NULL ? response_collect(txn, answers) : 0;
 	if (txn->caller == NULL) {
-		/* The caller has already timed out. */
+		/* The caller has already timed out, so no response is sent. */
 	} else if (missing != 0 &&
 		   (!fails || (txn->is_settled && together->code == TROUPE__CODE__CODE_REFUSED))) {
 		response_recall(txn, missing);

@@ -6,7 +6,8 @@
 
 enum {
 	STEP_PARTS = 1, /* a Batch, with one Call for each part */
-	STEP_CALLER,    /* a Batch with one Call: the fields that all parts share */
+	/* a Batch with one Call, which holds the fields that all parts of the transaction share */
+	STEP_CALLER,
 	STEP_TOGETHER,
 	STEP_RECALLS
 };

@@ -105,9 +105,10 @@ bool ac_together_has_callers(const struct ac_together *together, const struct ac
 
 /* ---- timeouts and retries ---- */
 
-/* Resends the next part when its retry is due, and times out the calls that wait for this lock.
- * Calls fail a little early, so that the reason reaches a caller who gives up at the deadline. A
- * stopping node sends no parts, so the calls then fail at once. */
+/* For a part that has locked its entity: resends the transaction's next part when the retry is due,
+ * and times out the calls that wait for the lock. They fail a little before their deadline, so that
+ * the caller gets the reason before it gives up. A stopping node sends no parts, so the calls then
+ * fail at once. */
 static void txn_tick_locked(struct ac_txn *txn, uint64_t now_ms)
 {
 	const bool is_closing = txn->shard->host->proxies.closing;

@@ -51,7 +51,8 @@ bool ac_step_read(struct rt_bytes packed, struct ac_step *out);
  * part is running, and then holds its verdict: commit or abort (verdicts.c). */
 struct ac_verdict {
 	LIST_ENTRY(ac_verdict) bucket;
-	/* link in ac_source.verdicts, while the verdict is stored or its part is in doubt */
+	/* link in ac_source.verdicts, while the verdict is stored or the part may be a late
+	 * duplicate (AC_TXN_IN_DOUBT) */
 	TAILQ_ENTRY(ac_verdict) place;
 	struct ac_shard *shard;
 	struct ac_txn *txn; /* NULL once the verdict is committed */
@@ -88,8 +89,10 @@ struct ac_txn {
 	struct ac_shard *shard;
 	TAILQ_ENTRY(ac_txn) place, left_place;
 	enum ac_txn_state state;
-	bool is_out;      /* `call` is in flight at the shard */
-	bool is_left;     /* the shard was dropped; the struct only waits for `call` to return */
+	bool is_out; /* `call` is in flight at the shard */
+	/* this node has stopped serving the shard; the struct is kept only until `call`
+	 * completes */
+	bool is_left;
 	bool is_detached; /* the transaction is no longer in its shard's list */
 	bool is_settled;  /* a refusal is stored, so that a retry is refused too */
 	bool is_retry, is_unreachable;
@@ -100,7 +103,9 @@ struct ac_txn {
 	/* NULL for the first part, and for a call that only fetches a part's stored response
 	 * (step.recalls) */
 	struct ac_verdict *verdict;
-	struct ac_step step;     /* zeroed if the lock is from an earlier leader */
+	/* the decoded message that carries the remaining parts; zeroed if the lock is from an
+	 * earlier leader */
+	struct ac_step step;
 	struct rt_bytes message; /* owned; the serialized message that `step` points into */
 
 	struct ac_lock lock;
@@ -114,11 +119,13 @@ struct ac_txn {
 	char error[AC_TXN_ERROR_CHARS]; /* error of the last attempt to send the next part */
 
 	struct pr_buffer answers; /* a packed Answers message with the responses known so far */
-	uint32_t recalled;        /* position of the part whose stored response is being fetched */
+	/* index, within the transaction, of the part whose stored response is being fetched */
+	uint32_t recalled;
 };
 
-/* This thread's state about another shard: either a "source", which ran the previous part of
- * transactions whose verdicts this thread keeps, or a shard that this thread's locks wait for. */
+/* What this thread tracks about another shard. That shard is either a "source": it ran the
+ * preceding part of transactions whose verdicts this thread keeps. Or it must run the next part of
+ * transactions for which this thread holds locks. */
 struct ac_source {
 	struct ac_together *home;
 	uint32_t shard;
@@ -132,11 +139,15 @@ struct ac_source {
 	 * the shard's log. So a part whose lock is newer cannot be a late duplicate of a part that
 	 * was already decided. UINT64_MAX if no such bound is known. */
 	uint64_t floor;
-	uint64_t offset; /* the shard's committed offset when it last listed its locks */
+	/* the other shard's committed offset when it last reported which transaction locks it
+	 * holds */
+	uint64_t offset;
 	/* The shard must be asked again to list its locks, because a part that may be a late
 	 * duplicate waits for that list. */
 	bool is_due;
-	uint32_t unreachable; /* number of locks whose last attempt did not reach the shard */
+	/* number of this thread's locks whose last attempt to send the next part to this shard got
+	 * UNAVAILABLE */
+	uint32_t unreachable;
 };
 
 struct ac_load;
@@ -145,7 +156,9 @@ struct ac_shard_txns {
 	TAILQ_HEAD(, ac_txn) all;
 	uint32_t count;
 	size_t bytes;
-	struct ac_load *load; /* NULL unless rows are being read, or are read but not yet applied */
+	/* The read of the shard's stored locks and verdicts; NULL unless it is in flight, or its
+	 * rows are not applied yet. */
+	struct ac_load *load;
 };
 
 struct ac_together {
@@ -241,8 +254,9 @@ void ac_verdict_free(struct ac_together *together, struct ac_verdict *verdict);
 /* Keeps a verdict, committed at `offset`, until the transaction's previous part has learned it and
  * released the lock on its entity. */
 void ac_verdict_keep(struct ac_together *together, struct ac_verdict *verdict, uint64_t offset);
-/* Passes a new part to ac_part_decide: at once or, if the part may be a late duplicate, after the
- * previous part's shard has confirmed that it still holds its lock. */
+/* Passes a transaction's new part to ac_part_decide. If the part may be a late duplicate of one
+ * that was already decided, first waits until the previous part's shard has confirmed that it still
+ * holds that part's lock. */
 void ac_verdicts_admit(struct ac_txn *txn);
 void ac_verdicts_lead(struct ac_together *together);
 void ac_verdicts_leave(struct ac_together *together, const struct ac_shard *shard);
@@ -256,7 +270,8 @@ void ac_verdicts_list_locks(
 /* Restores in memory the locks and verdicts that ac_together_is_ready has read. */
 void ac_load_apply(struct ac_together *together, struct ac_shard *shard);
 void ac_load_drop(struct ac_shard_txns *txns);
-/* Retries a failed read when its backoff is over. Returns true if a retry is still pending. */
+/* Retries a failed read of the shard's stored locks and verdicts, once its backoff is over. Returns
+ * true if a retry is still pending. */
 bool ac_load_tick(struct ac_together *together, struct ac_shard_txns *txns);
 
 #endif

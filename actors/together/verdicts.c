@@ -1,11 +1,13 @@
 /*
- * verdicts.c - keeps the verdict of each part after the first until its "source", the shard of the
- * previous part, has released its lock.
+ * verdicts.c - remembers the verdict (commit or abort) of each part of a transaction but the first.
+ * The shard of the previous part, the "source", holds a lock and resends the part until it learns
+ * the verdict. So the verdict is kept until the source has released that lock.
  *
- * The thread periodically asks each source for its locks, and forgets the verdicts that no lock
- * waits for. A duplicate of a forgotten part may still be in flight. So an arriving part is "in
- * doubt" unless its lock is newer than the locks of all forgotten verdicts. A part in doubt is
- * decided only if a fresh list from the source still contains its lock.
+ * The shard thread periodically asks each source for its locks, and forgets the verdicts that no
+ * lock waits for. A duplicate of a part whose verdict was forgotten may still be in flight. So an
+ * arriving part is "in doubt" unless its lock at the source is newer than the locks of all
+ * forgotten verdicts. A part in doubt is decided only if a fresh list from the source still
+ * contains its lock.
  */
 #include <stdio.h>
 
@@ -18,7 +20,7 @@
  * is indexed never has to be written to the index. */
 #define FORGET_MS     100u
 #define SOURCES_MAX   32u   /* most other shards that one record may depend on */
-#define FORGET_MAX    1024u /* most verdicts that one record clears */
+#define FORGET_MAX    1024u /* most stored verdicts that one log record deletes */
 
 /* ---- the hash table of verdicts ---- */
 
@@ -241,8 +243,8 @@ static void verdicts_end_doubts(struct ac_source *source, const struct pr_answer
 		if (txn != NULL && verdict->is_locked) {
 			verdict->is_locked = false;
 			verdicts_unlist(source->home, verdict);
-			/* Look for a stored result of the part first, because `troupe cluster
-			 * recover` can bring back a lock that was released. */
+			/* The part may have run before, because `troupe cluster recover` can bring
+			 * back a released lock. So look for its stored result first. */
 			txn->part.lookup = AC_PART_BY_TRANSACTION;
 			ac_part_decide(txn);
 		} else if (txn != NULL) {

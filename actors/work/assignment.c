@@ -8,7 +8,9 @@
 
 #define TURNS_FORGET 3u
 #define BUSY_MS      100u /* a worker is busy once it has had batches in flight for this long */
-#define LOADED_TURNS 320u /* `recent_turns` that count as load: about 200 turns a second */
+/* Workers count as loaded from this value of `recent_turns` on. That count decays, so the value
+ * means about 200 turns a second. */
+#define LOADED_TURNS 320u
 /* estimate of the events that a worker replays, after the snapshot, when an entity moves to it */
 #define MOVE_EVENTS  50u
 
@@ -181,7 +183,8 @@ void ac_assignment_release(struct ac_assignment *assignment)
 	struct ac_sessions *sessions = session->sessions;
 	uv_mutex_lock(&sessions->mutex);
 	if (!session->ended) {
-		/* If the buffer is full, the worker evicts the state by its own memory budget. */
+		/* Tell the worker to drop the entity's state. If this buffer is full, the worker
+		 * keeps the state until its memory budget evicts it. */
 		pr_buffer_varint(&session->forget, TURNS_FORGET, assignment->key);
 	}
 	session->assignments--;

@@ -159,8 +159,8 @@ void ac_sessions_note_difference(
  * backoff: one minute at first, doubling up to about an hour. */
 void ac_sessions_note_fatal(
 	struct ac_sessions *sessions, const struct ac_type *type, const struct ac_call *call);
-/* Returns the milliseconds for which the call is still withheld from the release `type` after
- * ac_sessions_note_fatal, or 0 if the release may have the call. */
+/* Returns for how many more milliseconds the call is withheld from the release `type` because it
+ * has crashed or hung workers (ac_sessions_note_fatal). Returns 0 if it may be sent. */
 uint64_t ac_sessions_fatal_ms(struct ac_sessions *sessions, const struct ac_type *type,
 	const struct ac_call *call, uint64_t now_ms);
 /* Queues a turn for the worker. It is sent with the next poll that arrives, or by ac_sessions_flush

@@ -43,7 +43,8 @@ struct ac_session {
 	_Atomic uint32_t batch_limit;
 	uint64_t assignments, last_key;
 	_Atomic bool outranked; /* another session has a newer release of one of its types */
-	uint64_t busy_since_ms; /* start of the period in which a batch has always been in flight */
+	/* since when the worker has had at least one batch in flight without a break */
+	uint64_t busy_since_ms;
 	/* History events sent to the worker for replay, as a rate limit: each tick subtracts this
 	 * session's share of AC_REPLAY_BUDGET. */
 	uint64_t replayed;
@@ -57,7 +58,8 @@ struct ac_session {
 	/* When the node began to wait for the results of the worker's oldest batch or, if the
 	 * worker has no batch, for a poll. */
 	uint64_t owes_since_ms;
-	/* Keys of states to forget, as packed fields of the next Turns message. */
+	/* The keys of the entity states that the worker is to drop from its memory, serialized as
+	 * fields of the next Turns message. */
 	struct pr_buffer forget;
 	bool knows_nodes;
 

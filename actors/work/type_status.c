@@ -17,8 +17,9 @@
 #define BACKOFF_MAX_MS (64u * BACKOFF_MS)
 
 /* Checking a sampled state costs a replay, so a worker has two budgets of replayed events for each
- * type. One pays for 8 to 1,024 states that were loaded from a snapshot, depending on the length of
- * their histories. The other pays for 2 states that were loaded without a snapshot. */
+ * type. The first is for states that were loaded from a snapshot, and suffices for 8 to 1,024
+ * checks, depending on the length of the histories. The second is for states that were loaded
+ * without a snapshot, and suffices for 2 checks. */
 #define SAMPLE_BUDGET   (1u << 18)
 #define SAMPLE_COST_MIN (SAMPLE_BUDGET / 1024)
 #define SAMPLE_COST_MAX (SAMPLE_BUDGET / 8)

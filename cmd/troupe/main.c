@@ -120,8 +120,8 @@ int main(int argc, char **argv)
 	struct tr_options options;
 	struct rt_errinfo info = {0};
 	const rt_err err = tr_options_read(argc, (const char *const *)argv, &options, &info);
-	/* Escape all output except that of `troupe work`: its modules control what they print, and
-	 * the worker itself only logs. */
+	/* Escape terminal control characters in all output, except in that of `troupe work`: its
+	 * modules control what they print, and the worker itself only logs. */
 	if (err != RT_OK || options.command == NULL ||
 		(options.command->flags & TR_FLAG_WORK) == 0) {
 		tr_terminal_filter();

@@ -264,8 +264,8 @@ static rt_err options_check(struct tr_options *options, struct rt_errinfo *info)
 	if (command == NULL) {
 		return rt_errinfo_set(info, RT_E_INVAL, "%s needs a subcommand", options->group);
 	}
-	/* Options before the command's name are not checked. But ignoring --dry-run would let the
-	 * command make real changes. */
+	/* The parser does not check that the command takes the options given before its name. Check
+	 * --dry-run here, since ignoring it would let the command make real changes. */
 	if (options->dry_run && tr_flag_find("dry-run", strlen("dry-run"), command) == NULL) {
 		return unknown_flag("--dry-run", strlen("dry-run"), command, info);
 	}

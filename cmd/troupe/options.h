@@ -209,8 +209,9 @@ struct tr_command {
 #define TR_FLAG_RESET     0x10000u /* --to --clear --keep */
 #define TR_FLAG_ALL       0x20000u
 #define TR_FLAG_POSITION  0x40000u
-#define TR_FLAG_QUEUE     0x80000u    /* --push --listen --name and others */
-#define TR_FLAG_NARROW    0x100000u   /* --id --shard --part --deletions */
+#define TR_FLAG_QUEUE     0x80000u /* --push --listen --name and others */
+/* options that narrow a feed: --id --shard --part --deletions */
+#define TR_FLAG_NARROW    0x100000u
 #define TR_FLAG_LOAD      0x200000u   /* files, --lenient --horizon --resume --dry-run */
 #define TR_FLAG_RECOVER   0x400000u   /* --accept-loss */
 #define TR_FLAG_WORK      0x800000u   /* --url --module --memory --turn-timeout --name */

@@ -20,7 +20,8 @@
 #include "runtime/base/text.h"
 
 #define LOOK_MS    50u
-#define NO_NODE_MS 3000u /* nodes look for new outlets every second */
+/* how long to wait for a node to take a new outlet; nodes look for new outlets every second */
+#define NO_NODE_MS 3000u
 
 /* Calls the consumer service about outlets. The caller frees *out, which is NULL on failure. */
 static enum tr_exit outlet_call(const struct tr_options *options, const char *name,

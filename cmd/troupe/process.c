@@ -302,7 +302,9 @@ static enum tr_exit cli_process_check_name(
 
 #define PLACE_CHARS 32u
 #define LOOK_MS     20u
-#define LOOKS_MAX   1500u /* most polls until the run that `continue` resumed gets past its event */
+/* how often `troupe process continue` polls at most, while it waits for the stalled run to get past
+ * its event */
+#define LOOKS_MAX   1500u
 
 struct found {
 	bool in_workers;

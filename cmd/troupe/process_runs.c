@@ -378,8 +378,9 @@ enum tr_exit tr_process_cancel(const struct tr_options *options)
 	return code;
 }
 
-/* Returns the runs at NAME SHARD:OFFSET as an array, which the caller releases. Returns NULL, and
- * prints no error, if the call fails. */
+/* Returns, as an array that the caller releases, the runs that the command's arguments select:
+ * those of the process manager NAME for the record at SHARD:OFFSET. Returns NULL, and prints no
+ * error, if the call fails. */
 static json_t *runs_try_at_event(const struct tr_options *options)
 {
 	struct runs_call call = runs_call_new(options, TROUPE_QUERY, "Runs", options->words[0]);
@@ -461,7 +462,8 @@ enum tr_exit tr_process_result(const struct tr_options *options)
 {
 	struct runs_call call = runs_call_new(options, TROUPE_QUERY, "Result", options->words[0]);
 	json_t *listing;
-	/* The client repeats the call until --timeout. */
+	/* Each call waits up to WAIT_MS for the run to end; the client repeats it until
+	 * --timeout. */
 	(void)json_object_set_new(call.ask, "wait_ms", json_integer(WAIT_MS));
 	enum tr_exit code = runs_call_at_event(&call, &listing);
 	if (call.timed_out) {

@@ -195,7 +195,8 @@ static void status_add_workers(struct tr_table *table, const json_t *status)
 	const json_t *types = json_object_get(status, PR_FIELD(workerTypes));
 	const json_t *consumers = json_object_get(status, PR_FIELD(consumers));
 	const json_t *sessions = json_object_get(status, PR_FIELD(sessions));
-	/* A worker that runs only consumers has no session, so the workers are counted by name. */
+	/* A worker that runs only consumers is not listed in `sessions`. So count the distinct
+	 * worker names in both lists. */
 	json_t *names = json_object();
 	for (size_t i = 0; i < json_array_size(sessions); i++) {
 		(void)json_object_set(names,

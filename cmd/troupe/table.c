@@ -224,8 +224,9 @@ static void layout_narrow(
 	}
 }
 
-/* Makes the layout fit the terminal, with the least harmful means first. A trial copy, `tried`,
- * finds the columns to leave out; the remaining columns then share the width. */
+/* Narrows or omits columns until the table fits the terminal, starting with what loses the least. A
+ * trial copy of the layout, `tried`, decides which columns to omit; the remaining columns then
+ * share the width. */
 static void layout_fit(struct layout *layout, struct tr_table *table)
 {
 	struct layout tried = *layout;
@@ -283,7 +284,7 @@ static struct layout layout_of(struct tr_table *table)
 
 /* ---- rows ---- */
 
-/* Appends a row, or the heads if `cells` is NULL. */
+/* Appends a row, or the column headings if `cells` is NULL. */
 static void table_add_row(struct tr_table *table, const struct layout *layout,
 	const struct tr_cell *cells, struct pr_buffer *out)
 {

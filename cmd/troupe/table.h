@@ -38,13 +38,14 @@ struct tr_column {
 	/* The heading: "HEAD", or "HEAD|OLD" if piped output keeps an older heading. NULL ends the
 	 * list of columns. */
 	const char *head;
-	size_t width; /* the least width in a pipe */
+	size_t width; /* the column's minimum width when the output is not a terminal */
 	unsigned flags;
 };
 
 struct tr_table {
 	const struct tr_column *columns;
-	const char *noun; /* what the rows are, in the plural; NULL for a table without heads */
+	/* what the rows are, in the plural; NULL for a table without column headings */
+	const char *noun;
 	/* The remaining fields must start as zero. */
 	struct tr_cell *cells;
 	size_t count, capacity;

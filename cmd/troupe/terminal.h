@@ -40,8 +40,9 @@ enum tr_style {
 	TR_GREEN,
 	TR_YELLOW
 };
-/* Returns the text that switches standard output to the style: one byte that UTF-8 never contains,
- * which the filter replaces. Returns "" in a pipe, with NO_COLOR, and with TERM=dumb. */
+/* Returns the text to print in order to switch standard output to the style. It is one byte that
+ * UTF-8 never contains, which this module's output filter replaces with the escape sequence.
+ * Returns "" in a pipe, with NO_COLOR, and with TERM=dumb. */
 const char *tr_terminal_style(enum tr_style style);
 /* Returns true if standard output is a terminal that understands escape sequences. */
 bool tr_terminal_is_smart(void);

@@ -110,7 +110,8 @@ static rt_err cli_view_add_answer(const struct tr_options *options, struct rt_by
 	return RT_OK;
 }
 
-/* Explains why a node does not know the view of a projection that workers run. */
+/* If the requested view belongs to a projection that runs in workers, prints that its tables are in
+ * the workers' database, which is why the node does not know the view. */
 static void cli_view_explain_workers(const struct tr_options *options)
 {
 	json_t *status = tr_client_try(options, &tr_status_call), *one;

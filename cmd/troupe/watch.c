@@ -113,8 +113,9 @@ static enum tr_exit watch_draw(const struct tr_options *options, struct pr_buffe
 	return code;
 }
 
-/* Returns true if the command keeps watching after the node has rejected its first call, as these
- * did in 0.18.0. A script may start one before the projection that it names exists. */
+/* Returns true for the commands that keep watching after the node has rejected their first call, as
+ * they did in 0.18.0. A script may start such a command before the projection that it names
+ * exists. */
 static bool watch_outlasts_rejection(const char *name)
 {
 	return strcmp(name, "cluster status") == 0 || strcmp(name, "process list") == 0 ||

@@ -7,7 +7,8 @@
 #include "cmd/trouped/shutdown.h"
 #include "runtime/base/clock.h"
 
-#define MAPPED_BYTES (1 << 20) /* the size of a memtable's block */
+/* glibc's mmap threshold: the size of one block of a RocksDB memtable */
+#define MAPPED_BYTES (1 << 20)
 #define KEPT_BYTES   (8 << 20) /* free bytes that glibc keeps at the end of each malloc arena */
 #define PAUSE_MIN_MS 10000u
 #define PAUSE_MAX_MS 60000u

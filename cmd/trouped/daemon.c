@@ -32,8 +32,8 @@ static rt_err fill_registry(struct td_daemon *server, struct rt_errinfo *info)
 		RT_TRY(cmd_applications_load(
 			server->registry, server->config.modules.items[i], examples, info));
 	}
-	/* This type stores the progress of workers' process managers. It is added last, because a
-	 * module may define an aggregate with the same name. */
+	/* The built-in type "process" stores the progress of workers' process managers. It is added
+	 * last, and only if no module has defined an aggregate with that name. */
 	if (ac_registry_find(server->registry, rt_bytes_str(AC_PROGRESS_TYPE)) == NULL) {
 		RT_TRY(ac_registry_add(server->registry, &ac_progress_aggregate, info));
 	}
@@ -56,8 +56,9 @@ static rt_err daemon_with_commas(const struct cmd_list *urls, const char *name,
 	return RT_OK;
 }
 
-/* Creates the node without starting it. The node opens its ports first, so that a supervisor sees
- * that it is alive, and a port in use is noticed before the node joins a cluster. */
+/* Creates the node without starting it. The ports are opened before the node starts, so that a
+ * supervisor sees that the process is alive, and a port in use is noticed before the node joins a
+ * cluster. */
 static rt_err make_node(struct td_daemon *server, struct rt_errinfo *info)
 {
 	const struct td_config *config = &server->config;
@@ -95,7 +96,8 @@ static rt_err make_node(struct td_daemon *server, struct rt_errinfo *info)
 	return sh_node_new(&options, server->registry, &server->node, info);
 }
 
-/* Views respond only while the node is available, because they show the node's events. */
+/* Dispatches a call about a view or projection. The call fails while the node is unavailable,
+ * because the views are built from that node's events. */
 static void dispatch_view_call(void *arg, struct ac_call *call)
 {
 	struct td_daemon *server = arg;

@@ -114,7 +114,8 @@ void td_ephemeral_serve(const struct td_config *config, const char *url, const c
 				json_pack("{sI}", "timeMs", (json_int_t)td_idle_time_ms()));
 			continue;
 		}
-		/* The text may have been truncated inside a UTF-8 character. */
+		/* Truncation may have split the last UTF-8 character, so shorten the text until
+		 * jansson accepts it. */
 		const char *text = rt_errinfo_text(&info, err);
 		json_t *error = NULL;
 		for (size_t size = strlen(text); error == NULL; size--) {

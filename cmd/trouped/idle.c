@@ -119,8 +119,8 @@ static rt_err idle_check_consumer(struct td_idle *idle, const Troupe__Consumers_
 	read.notices = consumer->forgets;
 	read.changes = consumer->changes;
 	read.limit = 1;
-	/* A saga that sleeps briefly stays in flight in its worker, although it is idle. So for
-	 * process managers `busy` counts instead of `in_flight`. */
+	/* A run that sleeps briefly still counts as `in_flight`, although it is idle. So for
+	 * process managers, test the count `busy` instead. */
 	bool busy = consumer->position[0] == '\0' || consumer->rebuilding || consumer->halted > 0 ||
 		    (process ? consumer->busy : consumer->in_flight) > 0 ||
 		    due_ms <= td_idle_time_ms();

@@ -65,7 +65,8 @@ static void internal_client_send(
 	const struct pr_call *in = &call->in;
 	const bool has_id = in->kind == TROUPE__KIND__KIND_COMMAND && in->command_id.size > 0;
 	const uint64_t now_ms = rt_clock_now_ms();
-	char type[256], id[256], name[256]; /* a text that is cut here is rejected as too long */
+	/* a name that snprintf truncates to this size is still rejected as too long */
+	char type[256], id[256], name[256];
 	snprintf(type, sizeof(type), "%.*s", RT_BYTES_ARG(in->type));
 	snprintf(id, sizeof(id), "%.*s", RT_BYTES_ARG(in->id));
 	snprintf(name, sizeof(name), "%.*s", RT_BYTES_ARG(in->name));

@@ -18,7 +18,8 @@
 #include "runtime/base/log.h"
 
 #define STOP_WITHIN_USEC 4700000 /* just under the 5 s that a shutdown may take */
-#define STOP_WITHIN_S    4u      /* the same limit during startup */
+/* how long a shutdown may take if the signal arrives during startup */
+#define STOP_WITHIN_S    4u
 #define OWN_PROGRAM      "/proc/self/exe"
 
 struct reason {

@@ -27,9 +27,10 @@ struct ps_backup_block {
 	uint32_t size, plain_size, crc;
 };
 
-/* Where one log ends in one part. The logs cannot all be sampled at the same instant, so their ends
- * are read in three rounds, each finished before the next starts. A record that was committed at
- * one round has all its causal dependencies within the ends of the next round. */
+/* Where one shard's log ends in one part (increment) of a backup. The logs cannot all be sampled at
+ * the same instant, so their ends are read three times, in passes that do not overlap. If a record
+ * was committed at one pass, all the records that it depends on lie within the ends that the next
+ * pass read. */
 struct ps_backup_end {
 	uint64_t first_asked, second_asked;
 	/* The offset of the log's last record in this part, which is the log's end as sampled in
@@ -40,14 +41,14 @@ struct ps_backup_end {
 
 struct ps_backup_generation {
 	uint32_t first; /* the number of the set's full part, which also names the backup set */
-	/* The time of the full part. It is 0 if that part is from before 0.12.0 and was not
-	 * read. */
+	/* The time of the set's full backup (its first part). It is 0 if a version before 0.12.0
+	 * wrote that part, and the part was not read. */
 	uint64_t time_ms;
 };
 
 /* Identifies the key of an encrypted backup set. Both fields are 0 if it is not encrypted. */
 struct ps_backup_key_id {
-	uint64_t set;         /* random, and the same for all backup sets of one backup */
+	uint64_t set;         /* random id of the whole backup, which all its backup sets share */
 	uint64_t fingerprint; /* hash of the key; tells a wrong key from a damaged block */
 };
 
@@ -97,7 +98,8 @@ RT_NODISCARD rt_err ps_backup_open_newest(
 void ps_backup_close(struct ps_backup *backup);
 /* Returns the last part that was read or written, or NULL if there is none. */
 const struct ps_backup_part *ps_backup_last(const struct ps_backup *backup);
-/* Returns the number of the part that a file with this name holds, or 0 for any other name. */
+/* Returns the number of the part (one full or incremental backup) that a file with this name holds,
+ * or 0 if no part's file is named like that. */
 uint32_t ps_backup_number_of(const char *name);
 /* Returns true if the backup's directory has the file of any part numbered `first` to `last`. */
 bool ps_backup_has_files(const struct ps_backup *backup, uint32_t first, uint32_t last);
@@ -152,8 +154,9 @@ RT_NODISCARD rt_err ps_backup_begin(struct ps_backup *backup, const char *cluste
  * number 1 holds the records. */
 RT_NODISCARD rt_err ps_backup_add(
 	struct ps_backup *backup, uint32_t log, struct rt_bytes records, struct rt_errinfo *info);
-/* Completes and syncs the part. `asked` has, for each log, the first two readings of its end (see
- * struct ps_backup_end). After a full part, `parts` has only that part. */
+/* Completes and syncs the part. `asked` has, for each log, its last offset as sampled in the first
+ * and second of three rounds (see struct ps_backup_end). After a full backup, backup->parts holds
+ * only that new part. */
 RT_NODISCARD rt_err ps_backup_finish(struct ps_backup *backup, uint64_t time_ms,
 	const struct ps_backup_end *asked, struct rt_errinfo *info);
 

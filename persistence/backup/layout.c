@@ -52,8 +52,8 @@ void ps_part_head_encode(struct ps_part_head *head, uint8_t out[PS_PART_HEAD])
 	rt_put_le(out + CRC_AT, head->crc, 4);
 }
 
-/* Tolerates two wrong bytes, so that a flipped bit is reported as damage and not as a foreign
- * file. */
+/* Returns true if `bytes` begin with a backup's magic number. Tolerates two wrong bytes, so that a
+ * flipped bit is reported as damage and not as a file that is no backup. */
 static bool layout_has_magic(const uint8_t *bytes)
 {
 	uint32_t other = 0;

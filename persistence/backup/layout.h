@@ -67,8 +67,9 @@ struct rt_bytes ps_part_block_place(const struct ps_backup_part *part,
 
 /* ---- open.c ---- */
 struct ps_backup *ps_backup_new(const char *path, bool is_dir);
-/* Reads parts as ps_backup_open describes, or only the last of them if backup->newest_only is set.
- * Succeeds with no parts if the backup is empty. */
+/* Reads the block tables of one backup set's parts, up to number `most`, as ps_backup_open
+ * describes. Reads only the last of them if backup->newest_only is set. Succeeds with no parts if
+ * the backup is empty. */
 RT_NODISCARD rt_err ps_backup_load(
 	struct ps_backup *backup, uint32_t most, struct rt_errinfo *info);
 /* Returns an empty part with this number, whose logs end where those of the last part do. */

@@ -32,7 +32,8 @@ char *ps_names_key_path(const char *keys, uint64_t set, uint32_t generation)
 	return rt_text_format("%s/" KEY_PREFIX "%06u" KEY_ENDING, keys, set, generation);
 }
 
-/* Returns the number in a name, or 0 unless this program would write exactly that name. */
+/* Returns the number in a file name, or 0 unless the name is exactly the pattern's prefix, the
+ * number padded to six digits, and the pattern's ending. */
 static uint32_t names_match(const struct name_pattern *pattern, const char *name)
 {
 	const size_t prefix_size = strlen(pattern->prefix);

@@ -10,7 +10,7 @@
 #include "persistence/files.h"
 #include "runtime/base/array.h"
 
-/* The state of reading one part from its open file. */
+/* The state of reading one part of a backup from its open file. */
 struct finding {
 	struct ps_backup *backup;
 	struct ps_backup_part part;
@@ -111,8 +111,8 @@ static rt_err finding_read_head(struct finding *finding, struct rt_errinfo *info
 	const struct ps_backup_part *part = &finding->part;
 	uint8_t bytes[PS_PART_HEAD] = {0};
 	size_t size = finding->left < sizeof(bytes) ? (size_t)finding->left : sizeof(bytes);
-	/* In a directory a part's file gets its name only when it is finished, so an unfinished
-	 * part there is damage. */
+	/* If the backup is a directory, a part's file gets its final name only when it is finished,
+	 * so an unfinished part under such a name is corrupt. */
 	bool alone = finding->backup->is_dir;
 	RT_TRY(ps_file_read_at(finding->fd, part->path, part->at, bytes, size, info));
 	if (!alone && finding->left <= sizeof(bytes) && memcmp(bytes, zeroes, sizeof(bytes)) == 0) {
@@ -191,7 +191,8 @@ static rt_err finding_read(struct finding *finding, struct rt_errinfo *info)
 	struct ps_backup_part *part = &finding->part;
 	RT_TRY(finding_read_head(finding, info));
 	if (!backup->is_dir && ps_backup_last(backup) == NULL) {
-		/* The full part of any backup set can be read as a backup of its own. */
+		/* A single file may hold the full backup of any set, so accept the part number in
+		 * its header. */
 		part->number = finding->head.number;
 	}
 	RT_TRY(finding_check_head(finding, info));

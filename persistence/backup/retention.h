@@ -18,7 +18,8 @@
 #define PS_RETENTION_GENERATIONS 5u
 
 struct ps_retention {
-	/* The retention period. With 0, every part is full and all earlier backup sets expire. */
+	/* The retention period. With 0, every run makes a full backup, and all earlier backup sets
+	 * expire. */
 	uint64_t keep_ms;
 	bool full;        /* begin a new backup set even if none is due */
 	const char *keys; /* the directory of the keys; NULL for no encryption */

@@ -45,7 +45,8 @@ static rt_err writing_lock(struct ps_backup *backup, struct rt_errinfo *info)
 	rt_err err = ps_dir_make(dir, info);
 	free(dir);
 	RT_TRY(err);
-	/* NFS locks only files that are open for writing, so a directory gets a lock file. */
+	/* NFS locks only files that are open for writing, so a backup that is a directory is locked
+	 * through a file in it. */
 	char *path = backup->is_dir ? ps_path(backup->path, "lock") : ps_concat(backup->path, "");
 	files->lock = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
 	if (files->lock < 0 || flock(files->lock, LOCK_EX | LOCK_NB) != 0) {
@@ -120,8 +121,8 @@ static void writing_list_earlier(
 	}
 }
 
-/* Returns the empty part that follows the last one. The plan says whether it is a full backup, and
- * which earlier backup sets it lists. */
+/* Returns a new, empty part (one full or incremental backup) to follow the backup's last part. The
+ * plan says whether it is a full backup, and which earlier backup sets it still lists as kept. */
 static struct ps_backup_part writing_plan_part(
 	const struct ps_backup *backup, const struct ps_backup_plan *plan)
 {
@@ -185,7 +186,8 @@ void ps_backup_give_up(struct ps_backup *backup)
 	if (files->next.path == NULL) {
 		return;
 	}
-	/* A failure here is harmless: the leftover part is unfinished, and so counts as absent. */
+	/* A failure is harmless: readers ignore the unfinished part (backup increment) left
+	 * behind. */
 	bool gone = backup->is_dir
 			    ? ps_file_remove(backup->path, UNFINISHED, NULL) == RT_OK
 			    : files->fd >= 0 && ftruncate(files->fd, (off_t)files->next.at) == 0;

@@ -25,7 +25,7 @@ struct chunk_item {
 };
 
 /* The chunk's records sorted by shard. Within a shard they are in offset order until sort_shard
- * sorts them by a hash. */
+ * sorts them by the hash of their command id (`by_id`) or of their entity (`by_entity`). */
 struct chunk_order {
 	const struct ps_staged **sorted;
 	size_t cap;
@@ -58,9 +58,9 @@ static size_t tags_size(const struct ps_record *record)
 	return size;
 }
 
-/* Builds the indexer's copy of a sweep's record or a patch, which is indexed only by its tags: it
- * gets the dummy pid "$" and no events. Returns the size of the pid and tags, and writes them
- * unless `at` is NULL. */
+/* Builds the indexer's copy of a sweep's record or a patch. Such a record belongs to no entity and
+ * is indexed only by its tags, so the copy gets the dummy persistence id (pid) "$" and no events.
+ * Returns the size of the pid and tags, and writes them unless `at` is NULL. */
 static size_t staged_put_sweep(struct ps_staged *at, const struct ps_record *record)
 {
 	struct ps_sweep_tags tags;
@@ -333,8 +333,8 @@ static rt_err write_index(struct ps_chunk *chunk, const struct ps_staged **items
 		size_t size;
 		const struct ps_staged *first = items[i];
 		if (first->events == 0) {
-			/* A record without events needs no index row; its command id is in the
-			 * dedupe family. */
+			/* A record without events needs no row in the entity index; its command id
+			 * is in the column family for deduplication. */
 			i++;
 			continue;
 		}
@@ -493,8 +493,9 @@ struct chunk_job {
 	struct rt_errinfo info[PS_CHUNK_PARTS];
 };
 
-/* Writes one of the three kinds of rows that are derived from a chunk of records. After a full disk
- * all three are written again, which is idempotent. */
+/* Writes one of the three sets of rows that are derived from a chunk of records: command ids, tags
+ * and timers, or the entity index. If the disk was full, all three are written again, which is
+ * idempotent. */
 static void chunk_write_part(void *arg, size_t index)
 {
 	static rt_err (*const parts[PS_CHUNK_PARTS])(struct ps_chunk *, struct rt_errinfo *) = {

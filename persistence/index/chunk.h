@@ -26,8 +26,9 @@ struct ps_staged {
 	uint32_t tags_size;
 	uint32_t timers_size;
 	uint16_t shard;
-	uint16_t pid_size; /* 0 if the record gets no rows, and only advances the index watermark */
-	uint16_t wipes;    /* low 16 bits of the log's wipe count when the record was queued */
+	/* 0 if the record needs no index rows, and only advances the index watermark */
+	uint16_t pid_size;
+	uint16_t wipes; /* low 16 bits of the log's wipe count when the record was queued */
 	bool has_id;
 	uint8_t bytes[]; /* pid, tags, timers */
 };

@@ -168,15 +168,16 @@ static uint64_t row_offset(const struct ps_iter *iter)
 	return offset;
 }
 
-/* Seeks the last row that begins at or before span->from, or the first row. Rows are sorted by
- * sequence number and their offsets ascend too, so a binary search finds it. */
+/* Seeks the entity's last index row whose first record is at or before the offset span->from, or
+ * else its first row. The rows are keyed by sequence number, but their offsets ascend too, so a
+ * binary search works. */
 static void seek_offset(struct ps_iter *iter, const struct ps_entity_span *span)
 {
 	uint8_t key[PS_KEY_NAMED];
 	size_t size = ps_key_named(key, span->shard, span->pid, UINT64_MAX);
 	bool found = seek_back(iter, key, size);
 	if (found && row_offset(iter) <= span->from) {
-		return; /* the usual case for a reader near the log's end */
+		return; /* The last row is the wanted one, as is usual near the log's end. */
 	}
 	uint64_t low = 0; /* bounds of the binary search, as sequence numbers */
 	uint64_t high = found ? ps_iter_number(iter) - 1 : 0;

@@ -25,7 +25,8 @@ struct rt_bytes ps_id_list_encode(
 	return rt_bytes_of(list, (size_t)(at - list));
 }
 
-/* Visits one list's ids. `last` is its chunk's last offset. Returns false if the scan must stop. */
+/* Visits the command id hashes in one stored list, which covers one chunk of indexed records.
+ * `last` is that chunk's last offset. Returns false if the scan must stop. */
 static bool id_list_visit(struct ps_id_scan *scan, uint64_t last, struct rt_bytes list)
 {
 	if (list.size < 8 || ps_get_u64(list.data) > scan->after) {

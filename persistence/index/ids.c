@@ -17,8 +17,8 @@ struct ps_ids *ps_ids_open(struct ps_store *store, uint32_t shard)
 {
 	struct ps_ids *ids = RT_MUST(calloc(1, sizeof(*ids)));
 	uint8_t end[PS_KEY_NAMED + 1];
-	/* A key with a 0 byte after the shard holds the shard's own state, not an entity, so the
-	 * range starts at the byte 1. */
+	/* A key is the shard number followed by a persistence id. Keys with a 0 byte after the
+	 * shard number hold the shard's own state, not an entity, so start at the byte value 1. */
 	*ps_put_u16(ids->key, shard) = 1;
 	const struct ps_range range = {
 		rt_bytes_of(ids->key, 3), ps_key_shard_end(end, shard), true, 0};

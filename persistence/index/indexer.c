@@ -47,7 +47,8 @@ struct ps_stage {
 struct snapshot_node {
 	struct snapshot_node *next;
 	uint32_t shard;
-	uint32_t wipes; /* the log's wipe count when the snapshot was queued */
+	/* how often the shard's log had been emptied (wiped) when the snapshot was queued */
+	uint32_t wipes;
 	/* Identifies the shard's newest sweep when the snapshot was queued. A later sweep may
 	 * remove the events that the snapshot was built from. */
 	uint64_t sweep;
@@ -74,13 +75,16 @@ struct ps_indexer {
 
 	/* Owned by the indexer thread. */
 	struct ps_chunk *chunk;
-	struct block *held; /* fully read blocks that the chunk still points into */
-	uint64_t pending;   /* records in the chunk, including those without rows */
-	uint64_t since_ms;  /* when the first pending record was added */
-	uint64_t unsaved;   /* records indexed since the index was last flushed */
-	uint64_t kept_ms;   /* when housekeeping last ran */
-	uint64_t syncs;     /* the journal's sync count when the file SYNCED was last synced */
-	uint64_t full_ms;   /* when the disk was last full; 0 if it has space */
+	/* blocks of queued records that are fully read, but that `chunk` still points into */
+	struct block *held;
+	uint64_t pending;  /* records in the chunk, including those without rows */
+	uint64_t since_ms; /* when the first pending record was added */
+	uint64_t unsaved;  /* records indexed since the index was last flushed */
+	uint64_t kept_ms;  /* when housekeeping last ran */
+	/* how often the journal had been synced when the file SYNCED (journal/synced.h) was last
+	 * synced */
+	uint64_t syncs;
+	uint64_t full_ms; /* when the disk was last full; 0 if it has space */
 	struct ps_tuning tuning;
 	struct ps_barrier *waiting;
 };
@@ -315,8 +319,8 @@ static void drain_stage(struct ps_indexer *indexer, struct ps_stage *stage)
 			}
 			indexer->pending += ps_staged_weight(staged);
 		}
-		/* `next` was read before `published`, so `end` is final if there is a next
-		 * block. */
+		/* `next` was read before the block's `published` size (`end`), so if there is a
+		 * next block, nothing more is added to this block. */
 		if (block->taken < end || next == NULL) {
 			return;
 		}

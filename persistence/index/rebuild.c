@@ -84,9 +84,9 @@ static void rebuild_keep_sweeps(struct ps_store *store, uint32_t shard, bool is_
 	if ((ps_sweep_rows_load(store, shard, NULL) != RT_OK || state->begun == 0) && is_swept) {
 		rebuild_find_sweeps(store, shard);
 	}
-	/* A log from which a sweep has removed only some records may have the record that set a
-	 * timer but not the one that cleared it. So it must not be served until the sweep is
-	 * applied again. */
+	/* A half-swept log may have the record that set a timer, but not the record that cleared
+	 * it. The rebuilt index would revive that timer, so the shard must not be served until the
+	 * sweep is applied again. */
 	state->needed = ps_sweep_state_source(state);
 	state->residue |= state->needed != 0 ? PS_RESIDUE_TIMERS : 0;
 }

@@ -124,7 +124,8 @@ rt_err ps_snapshots_write(
 	char *message = NULL;
 	rt_err err = ps_db_writable(store, info);
 	if (err == RT_OK && rocksdb_writebatch_count(batch) > 0) {
-		/* Skip RocksDB's write-ahead log on a full disk, where it would fail the store. */
+		/* When disk space is low, skip RocksDB's write-ahead log, because a failed write to
+		 * it would put the whole store into the failed state. */
 		ps_store_update_space(store);
 		rocksdb_write(store->rocks.db,
 			ps_store_space_low(store) ? store->rocks.no_wal : store->rocks.wal, batch,

@@ -6,7 +6,9 @@
  *   shard u16, 'd', queue, 0, due u64, ticket u64     size of the pid u8, pid, the timer
  *   shard u16, 'n', pid, 0, name                      the key of the first row
  *
- * Both rows are written and deleted in one batch of one family, so a crash never separates them.
+ * `pid` is the persistence id of the timer's entity. `ticket` is the timer's unique number in the
+ * log (ps_ticket). Both rows are written and deleted in one write batch of one column family, so a
+ * crash never separates them.
  */
 #ifndef PERSISTENCE_INDEX_TIMER_KEY_H
 #define PERSISTENCE_INDEX_TIMER_KEY_H

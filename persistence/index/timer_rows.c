@@ -12,7 +12,8 @@ struct rows {
 	bool damaged;
 };
 
-/* Opens an iterator over all keys with the prefix `low`, whose last byte may range up to `last`. */
+/* Opens an iterator over all keys that begin with `low`, or with `low` whose last byte is raised to
+ * any value up to `last`. */
 static void rows_open(
 	struct rows *rows, const struct ps_timer_walk *walk, struct rt_bytes low, uint8_t last)
 {

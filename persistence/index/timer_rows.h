@@ -20,7 +20,8 @@ struct ps_timer_row {
 	struct ps_timer timer;
 };
 
-/* A timer's position in its queue, which is ordered by due time and then by ticket. */
+/* A timer's position in its queue, which is ordered by due time and then by ticket: a number that
+ * increases in the order in which timers were set (ps_ticket). */
 struct ps_due {
 	uint64_t ms, ticket;
 };

@@ -172,7 +172,7 @@ rt_err ps_timers_find(struct ps_store *store, struct rt_errinfo *info)
 			err = ps_store_read(store, changes.shard, shard->first, shard->watermark,
 				changes_visit, &changes, info);
 		}
-		/* Damage does not prevent the upgrade: most of the store can still be read. */
+		/* Damage does not stop the format upgrade: most of the store can still be read. */
 		if (err == RT_E_CORRUPT) {
 			rt_log(RT_LOG_ERROR, "store", "%s", info->text);
 			err = RT_OK;

@@ -13,7 +13,8 @@
 
 struct log_usage {
 	struct ps_type_usages types;
-	/* The offsets from `first` to before `next` are counted. The pass stops before `end`. */
+	/* The records from offset `first` to before `next` have been counted. The current round of
+	 * counting stops before offset `end`. */
 	uint64_t first, next, end;
 	uint32_t wipes;
 	uint64_t sweep; /* the last sweep (removal of records) applied when the counting began */
@@ -121,13 +122,14 @@ static bool usage_count_record(void *arg, uint64_t offset, struct rt_bytes bytes
 	return slice->bytes_left > 0;
 }
 
-/* Lets the counting of one log continue up to its committed offset. Starts from zero if the log was
- * wiped, or a sweep has removed records. */
+/* Extends the range of one shard's log whose records and bytes are counted, up to its committed
+ * offset. Resets the counts if the log was wiped, or a sweep has removed records. */
 static void usage_begin_log(struct ps_usage *usage, uint32_t shard)
 {
 	struct ps_store *store = usage->store;
 	struct log_usage *log = &usage->logs[shard];
-	uv_mutex_lock(&store->tails); /* A wipe changes the three values under this lock. */
+	/* A wipe changes the three values that are read below while it holds this lock. */
+	uv_mutex_lock(&store->tails);
 	const uint32_t wipes = atomic_load(&store->shards[shard].wipes);
 	const uint64_t first = ps_store_first_offset(store, shard);
 	const uint64_t committed = ps_shard_committed(&store->shards[shard]);

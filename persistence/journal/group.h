@@ -37,7 +37,8 @@ enum ps_run_flags {
 	 * distinguishes a run from a metadata entry, which begins with 0. */
 	PS_RUN = 1,
 	PS_RUN_WIPE = 2, /* the log restarts at offset `from` */
-	/* With PS_RUN_WIPE: RocksDB may have rows of the old log, which must be deleted. */
+	/* Only set together with PS_RUN_WIPE: RocksDB may still have rows of the shard's log from
+	 * before the wipe, which must be deleted. */
 	PS_RUN_ERASE = 4,
 	/* RocksDB's rows from offset `from` on must be deleted, because an upgrade has copied them
 	 * into the journal (legacy_format.h). */
@@ -61,7 +62,8 @@ void ps_group_put_head(
 	uint8_t out[PS_GROUP_HEAD], uint64_t salt, uint64_t at, const struct ps_group_head *head);
 bool ps_group_get_head(
 	const uint8_t bytes[PS_GROUP_HEAD], uint64_t salt, uint64_t at, struct ps_group_head *out);
-/* Returns the first position, a multiple of 8, at which a head may start, or bytes.size if none. */
+/* Returns the first position in `bytes`, a multiple of 8, at which the header of a group may start,
+ * or bytes.size if there is none. */
 size_t ps_group_find_head(struct rt_bytes bytes, uint64_t salt);
 
 /* Each of these writes an entry's header, returns the header's size, and adds the whole entry to

@@ -206,7 +206,7 @@ static uint64_t journal_at(const struct ps_segment *segment, uint64_t place)
 
 static bool journal_has(const struct ps_segment *segment, uint64_t place)
 {
-	/* Acquire: pairs with ps_journal_advance. */
+	/* This acquire load pairs with the release store of `span` in ps_journal_advance. */
 	return journal_at(segment, place) <
 	       atomic_load_explicit(&segment->span, memory_order_acquire);
 }

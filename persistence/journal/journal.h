@@ -23,9 +23,9 @@
 
 #define PS_FETCH_MAX 64u
 
-/* A place locates a record while the journal is open and still has its segment. The upper bits are
- * the record's byte position, counted across all segments and wrapping around. The lower bits are
- * its size. */
+/* A "place" is a 64-bit reference to a record in the journal. It is valid while the journal is open
+ * and still has the record's segment. The upper bits are the record's byte position, counted across
+ * all segments and wrapping around. The lower bits are the record's size. */
 #define PS_PLACE_SIZE_BITS 21u
 static inline size_t ps_place_size(uint64_t place)
 {
@@ -101,7 +101,8 @@ void ps_journal_unlock(struct ps_journal *journal);
 void ps_journal_begin(
 	struct ps_journal *journal, uint64_t entries, uint64_t bytes, struct rt_errinfo *info);
 void ps_journal_add_run(struct ps_journal *journal, const struct ps_run *run);
-/* Adds a record to the group, and returns the record's place. */
+/* Adds a record to the group, and returns its position in the journal and its size, packed by
+ * ps_place_of. */
 uint64_t ps_journal_add_record(
 	struct ps_journal *journal, uint32_t shard, uint64_t offset, struct rt_bytes record);
 void ps_journal_add_meta(struct ps_journal *journal, const struct ps_meta_row *row);

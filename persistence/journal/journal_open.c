@@ -34,7 +34,8 @@ struct reading {
 	uint8_t *window;
 	size_t size, cap;
 	uint64_t from;
-	/* The results of the search beyond the journal's end. */
+	/* The next fields hold what was found after the journal's last complete group, which tells
+	 * a torn write from damage. */
 	uint64_t synced; /* the newest group that is known to have been synced */
 	struct leftover *leftovers;
 	size_t leftover_count, leftover_cap;
@@ -79,7 +80,8 @@ rt_err ps_journal_create(const struct ps_journal_dir *home, struct rt_errinfo *i
 	rt_err err = ps_synced_open(&synced, home, true, info);
 	ps_synced_close(&synced);
 	RT_TRY(err);
-	/* Making the segment syncs the directory, and with it the name of the file SYNCED. */
+	/* Creating the segment syncs the directory, which also makes the directory entry of the
+	 * file SYNCED (synced.h) durable. */
 	RT_TRY(ps_segment_make(home, 1, FIRST_BYTES, &segment, info));
 	ps_segment_close(segment);
 	return RT_OK;
@@ -311,8 +313,8 @@ static rt_err reading_end(struct reading *reading)
 	uint64_t known = reading->options->synced;
 	reading->synced = journal->synced.number > known ? journal->synced.number : known;
 	for (size_t i = journal->current; i < journal->count; i++) {
-		/* Groups that were never synced reach at most into the next segment. In later
-		 * segments, look for a group only at the start. */
+		/* Unsynced writes can only be in the current segment and the next, so search those
+		 * two to their ends. In later segments, look for a group only at the start. */
 		RT_TRY(reading_search(reading, journal->segments[i],
 			i == journal->current ? journal->at : PS_SEGMENT_HEAD,
 			i <= journal->current + 1 ? UINT64_MAX : PS_SEGMENT_HEAD + 1));

@@ -1,4 +1,5 @@
-/* progress.c - reads the store's synced group numbers and committed offsets. */
+/* progress.c - reports how far the store has got: the number of its last synced journal write
+ * (group), and each shard's committed offset. */
 #include "persistence/journal/progress.h"
 
 #include "persistence/db.h"

@@ -10,7 +10,8 @@
 struct replay {
 	struct ps_store *store;
 	struct rt_errinfo *info;
-	uint64_t *erase; /* per shard: erase its rows in RocksDB from this offset on */
+	/* per shard: the offset from which its log rows in RocksDB must be deleted */
+	uint64_t *erase;
 	/* The group that is being read. */
 	uint64_t number, place_at;
 	const uint8_t *entries;
@@ -82,7 +83,8 @@ static rt_err replay_journal(struct replay *replay)
 	RT_TRY(ps_checkpoint_load(store, &options.start, replay->info));
 	options.synced = store->checkpoint.saved;
 	rt_err err = ps_journal_open(&options, &store->journal, replay->info);
-	/* Either the manifest is truncated or a segment is missing, so the message names both. */
+	/* A journal segment that RocksDB refers to was not found. Either RocksDB's manifest is
+	 * truncated or the segment is missing, so the message names both. */
 	return err != RT_E_NOTFOUND ? err
 				    : rt_errinfo_wrap(replay->info, RT_E_CORRUPT,
 					      "%s is truncated, or", store->manifest);

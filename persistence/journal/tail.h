@@ -14,8 +14,9 @@
 #include "runtime/base/array.h"
 
 struct ps_tail {
-	uint64_t from;    /* offset of the tail's first record; RocksDB has all earlier ones */
-	uint64_t *places; /* each record's place in the journal, ascending */
+	uint64_t from; /* offset of the tail's first record; RocksDB has all earlier ones */
+	/* each record's position and size in the journal (ps_place_of), ascending */
+	uint64_t *places;
 	size_t count, cap;
 };
 

@@ -79,8 +79,9 @@ uint8_t *ps_round_add(struct ps_round *round, uint32_t shard, size_t size, uint3
 RT_NODISCARD rt_err ps_round_cut(struct ps_round *round, uint32_t shard, uint64_t offset);
 /* Adds an entry that deletes all of the shard's records, with their index, command ids, tags and
  * snapshots. The log then restarts at offset `first`, and the same round may append records there.
- * Records of the shard that were staged before `done` are dropped, and nothing may read through the
- * shard's index meanwhile. Returns RT_E_NOMEM if out of memory. */
+ * Until the round's callback `done` runs, nothing may read through the shard's index, and records
+ * of the shard that were queued for the indexer are dropped. Returns RT_E_NOMEM if out of
+ * memory. */
 RT_NODISCARD rt_err ps_round_wipe(struct ps_round *round, uint32_t shard, uint64_t first);
 /* Cancels a record before submit, so that it is not written. Its entry stays in the lists, with the
  * kind PS_ROW_DROPPED. */

@@ -11,8 +11,9 @@
 #define FILE_BYTES    (64u * 1024u * 1024u) /* record bytes per table file */
 #define SEGMENT_MAX   (32u * 1024u * 1024u)
 #define SEGMENTS      8u /* journal segments per checkpoint */
-/* A shard with few records in the journal gets no table file. Such records total at most 1/16 of a
- * checkpoint's bytes. */
+/* A checkpoint writes no table file for a shard that has few records in the journal. The threshold
+ * is set so that these records total at most 1/16 of the journal growth at which a checkpoint is
+ * due. */
 #define SHORT_SHARE   16u
 /* A checkpoint leaves the newest records in the journal, since they may be uncommitted. They amount
  * to 1/16 of the journal growth at which a checkpoint is due. */
@@ -35,8 +36,9 @@ struct checkpoint {
 	const _Atomic bool *stop;
 	struct rt_errinfo *info;
 	uint64_t bytes; /* journal growth at which a checkpoint is due */
-	/* A shard gets a table file if it has this many committed bytes in the journal. With
-	 * UINT64_MAX, only the shards that ps_checkpoint_is_wanted selects get one. */
+	/* The checkpoint moves a shard's records into a RocksDB table file if the shard has at
+	 * least this many committed bytes in the journal. With UINT64_MAX, it does so only for the
+	 * shards that ps_checkpoint_is_wanted selects. */
 	uint64_t least;
 	/* Guards `pieces`, the first error with its `info`, and the creation of spare segments. */
 	uv_mutex_t lock;
@@ -73,7 +75,8 @@ static rt_err checkpoint_provide(struct ps_store *store, struct rt_errinfo *info
 	}
 	rt_err err = ps_journal_provide(store->journal, checkpoint_segment_bytes(store), info);
 	if (err == RT_E_NOSPACE) {
-		/* Make the node reject commands before the spare segments run out. */
+		/* The disk is full. Refresh the free space, so that the node rejects commands
+		 * before the preallocated segments run out. */
 		ps_store_update_space(store);
 		return err;
 	}
@@ -291,8 +294,8 @@ static rt_err carry_tail(struct ps_store *store, uint32_t shard, struct rt_errin
 	return ps_db_stop(store, err, info);
 }
 
-/* Returns the segment with the shard's oldest record that is only in the journal, or `start` if
- * that is earlier. The caller holds the journal's lock. */
+/* Returns the journal segment that holds the first record of the shard's tail, or the segment
+ * `start` if that is older or the tail is empty. The caller holds the journal's lock. */
 static const struct ps_segment *carry_begins(
 	struct ps_store *store, uint32_t shard, const struct ps_segment *start)
 {
@@ -423,7 +426,8 @@ static rt_err checkpoint_run(struct checkpoint *checkpoint, bool force, bool rec
 	RT_TRY(ps_store_check_space(store, checkpoint->info));
 	RT_TRY(checkpoint_carry(checkpoint, &start));
 	RT_TRY(checkpoint_save_from(store, start, checkpoint->info));
-	/* Keep spares for two checkpoints, because the writer continues while the next one runs. */
+	/* Keep two checkpoints' worth of spare journal segments, because the writer continues to
+	 * append while the next checkpoint runs. */
 	rt_err err = ps_journal_drop(journal, start->number, checkpoint_segment_bytes(store),
 		recycles ? 2 * checkpoint->bytes : 0, checkpoint->info);
 	store->checkpoint.fresh -= fresh;

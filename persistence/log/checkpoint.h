@@ -30,9 +30,10 @@ RT_NODISCARD rt_err ps_checkpoint_step(
 /* Returns true if a committed sweep (removal of records) of the shard waits for a checkpoint: it
  * cannot be applied while its own last record is only in the journal. */
 bool ps_checkpoint_is_wanted(struct ps_store *store, uint32_t shard);
-/* Makes all meta rows and erasures so far durable in RocksDB. */
+/* Makes all meta rows written so far, and all deletions of rows, durable in RocksDB. */
 RT_NODISCARD rt_err ps_checkpoint_save(struct ps_store *store, struct rt_errinfo *info);
-/* Reads the journal's start as it was last saved. Used during open. */
+/* Reads from RocksDB the first segment and group of the journal that recovery still needs, as they
+ * were last saved. Used during open. */
 RT_NODISCARD rt_err ps_checkpoint_load(
 	struct ps_store *store, struct ps_start *out, struct rt_errinfo *info);
 
@@ -42,7 +43,8 @@ struct ps_checkpointer;
 struct ps_checkpointer *ps_checkpointer_start(struct ps_store *store);
 void ps_checkpointer_stop(struct ps_checkpointer *checkpointer); /* NULL is a no-op */
 enum ps_checkpoint_request {
-	PS_CHECKPOINT_SWEEPS = 1, /* checkpoint the shards where a sweep waits for that */
+	/* checkpoint the shards whose sweep cannot be applied while it is only in the journal */
+	PS_CHECKPOINT_SWEEPS = 1,
 	PS_CHECKPOINT_REPLACE = 2 /* checkpoint, and delete all existing journal segments */
 };
 /* Asks the checkpointer for a checkpoint. The request stays in store->checkpoint.requests until the

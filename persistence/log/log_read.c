@@ -14,13 +14,16 @@
 #define PIECE_LONG      128u           /* reads of more records use readahead, and skip the cache */
 #define FETCH_BYTES     (256u * 1024u) /* bytes per journal read, plus at most one record */
 #define PART_ROWS       2u             /* rows that one pool thread reads at a time */
-#define PARTS_LEAST     4u             /* fewer parts are not worth waking the pool */
+/* a read with fewer batches of PART_ROWS rows is not worth waking the thread pool */
+#define PARTS_LEAST     4u
 
 struct log_reader {
 	struct ps_store *store;
 	struct ps_shard *at;
 	struct rt_errinfo *info;
-	uint64_t cuts; /* the shard's seqlock of truncations and wipes when the read began */
+	/* The shard's seqlock counter when the read began. It changes if the log is truncated or
+	 * wiped. */
+	uint64_t cuts;
 	uint32_t wipes;
 	uint64_t sure; /* records read up to this offset are known to be committed */
 	struct ps_fetch fetch;
@@ -168,8 +171,9 @@ struct log_visit {
 	uint64_t term; /* Raft term of the row before `next`; 0 if it is not known */
 };
 
-/* Handles the offsets up to `upto`, which have no rows in RocksDB. If a sweep has removed their
- * records, passes placeholders to the visitor. Otherwise ends the read. */
+/* Handles the offsets from to->next up to `upto`, which have no rows in RocksDB. If a sweep has
+ * removed their records, passes the visitor placeholder records in their place. Otherwise ends the
+ * read. */
 static rt_err read_missing(struct log_reader *reader, struct log_visit *to, uint64_t upto)
 {
 	uint8_t bytes[PLACEHOLDER_BYTES];
@@ -344,7 +348,8 @@ static rt_err pick_rows(struct log_reader *reader, size_t count, ps_take_fn *tak
 	return err;
 }
 
-/* Passes the next few records, from index *done on, to `take`, and advances *done. */
+/* Reads the records at the next offsets in `picks`, starting at index *done and at most
+ * PS_FETCH_MAX of them. Passes each record to `take`, and advances *done. */
 static rt_err pick_some(struct log_reader *reader, const struct ps_picks *picks, size_t *done,
 	ps_take_fn *take, void *arg)
 {

@@ -10,9 +10,10 @@
 
 #define RUN_FILES_MAX   256u
 #define LAST_LEVEL      6
-#define FORCE_OPTIMIZED 3          /* RocksDB's BottommostLevelCompaction::kForceOptimized */
-#define SWEPT_BYTES     (4u << 20) /* files that sweeps have shrunk are merged up to this size */
-#define PAUSE_FACTOR    9u         /* after a merge, pause for this many times its duration */
+#define FORCE_OPTIMIZED 3 /* RocksDB's BottommostLevelCompaction::kForceOptimized */
+/* adjacent table files in a swept part of a log are merged up to this size */
+#define SWEPT_BYTES     (4u << 20)
+#define PAUSE_FACTOR    9u /* after a merge, pause for this many times its duration */
 
 struct ps_merger {
 	struct ps_store *store;
@@ -71,8 +72,8 @@ static int merge_compare_files(const void *left, const void *right)
 	return a->first < b->first ? -1 : a->first > b->first;
 }
 
-/* Returns the log's files in the last level, malloc'd and sorted. A gap of removed records counts
- * as part of the file after it. */
+/* Returns the logs' table files in RocksDB's last level, malloc'd and sorted by shard and offset. A
+ * gap of removed records counts as part of the file after it. */
 static struct ps_log_file *merge_list_files(struct ps_store *store, size_t *out_count)
 {
 	size_t total, count = 0;
@@ -120,9 +121,10 @@ static bool merge_note_record(void *arg, uint64_t offset, struct rt_bytes record
 	return check->stop == NULL || !atomic_load_explicit(check->stop, memory_order_relaxed);
 }
 
-/* Checks that a run can be merged, by reading it first. A damaged block or a full disk would fail
- * the compaction, and with it the store, again after each restart. Returns RT_E_NOTFOUND if the log
- * was wiped since the merge was planned. */
+/* Checks that `run`, a sequence of neighbouring table files, can be merged, by reading it first. A
+ * damaged block or a full disk would make the compaction fail, which stops the store, and would do
+ * so again after each restart. Returns RT_E_NOTFOUND if the log was wiped since the merge was
+ * planned. */
 static rt_err merge_check_run(struct ps_store *store, const struct ps_log_file *run,
 	const _Atomic bool *stop, struct rt_errinfo *info)
 {

@@ -41,8 +41,8 @@ uint64_t ps_merge_measure(struct ps_store *store, const struct ps_log_file *reco
  * has space. Otherwise the compaction would fail the store, again after each restart. */
 RT_NODISCARD rt_err ps_merge_check(
 	struct ps_store *store, const struct ps_log_file *records, struct rt_errinfo *info);
-/* Compacts the file that a sweep has ingested over these records into the last level, dropping the
- * rows that it replaces. */
+/* A sweep overwrites these records by ingesting a new table file into RocksDB. This function
+ * compacts that file into the last level, which drops the overwritten rows. */
 void ps_merge_down(struct ps_store *store, const struct ps_log_file *records);
 /* Merges a shard's table files that have become tiny because sweeps removed old records. */
 void ps_merge_swept(struct ps_store *store, uint32_t shard, const _Atomic bool *stop);

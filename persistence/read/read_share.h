@@ -18,10 +18,12 @@
 /* A waiting low-priority read may start once low-priority reads have earned this much credit
  * (credit_ns), which accrues while other reads run ahead of them. */
 #define PS_READ_SHARE_SLICE_NS INT64_C(1000000)
-#define PS_READ_SHARE_MAX_NS   INT64_C(50000000) /* limit of credit_ns in both directions */
+/* credit_ns stays between this value and its negative */
+#define PS_READ_SHARE_MAX_NS   INT64_C(50000000)
 
-struct ps_read_share {     /* zero it to initialize */
-	int64_t credit_ns; /* reader time that is owed to low-priority reads */
+struct ps_read_share { /* zero it to initialize */
+	/* reading time that low-priority reads have earned while other reads ran ahead of them */
+	int64_t credit_ns;
 };
 
 /* Returns true if a low-priority read should start although other reads wait. The credit is then

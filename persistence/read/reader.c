@@ -19,8 +19,10 @@ STAILQ_HEAD(queue, ps_job);
 struct reader_thread {
 	struct ps_reader *reader;
 	uv_thread_t thread;
-	bool is_working;             /* under the reader's lock */
-	uint64_t cpu_ns, blocked_ms; /* as ps_reader_blocked_ms last saw them */
+	bool is_working; /* under the reader's lock */
+	/* The thread's CPU time, and how long its job had gone without using the CPU, at the last
+	 * call of ps_reader_blocked_ms. */
+	uint64_t cpu_ns, blocked_ms;
 };
 
 struct ps_reader {
@@ -59,8 +61,8 @@ struct reader_current {
 	uint64_t began_ns;
 };
 
-/* Finished jobs of one shard thread, which are handed back together. The shard thread then wakes
- * once for them, and their commands share a sync. */
+/* Finished jobs of one shard thread, which are returned to that thread together. It then wakes only
+ * once, and the commands that waited for these jobs share one sync of the journal. */
 struct reader_held {
 	struct ps_job *first, *last;
 	uint64_t since_ns;

@@ -11,7 +11,9 @@
 #define ACUTE_MS     5000u
 #define LASTS_MS     10000u
 #define LASTS_MAX_MS 640000u
-#define RELAPSE_MS   600000u /* a symptom this soon after an ailment ended is a relapse */
+/* A disk symptom this soon after the store was considered well again doubles the time for which the
+ * store counts as sick. */
+#define RELAPSE_MS   600000u
 
 bool ps_health_find_file(const char *text, char out[PS_FILE_NAME_BYTES])
 {
@@ -23,7 +25,7 @@ bool ps_health_find_file(const char *text, char out[PS_FILE_NAME_BYTES])
 		while (name > text && isdigit((unsigned char)name[-1])) {
 			name--;
 		}
-		/* Skip files in tmp/, whose numbers are unrelated to the database's. */
+		/* Skip files in tmp/, which are numbered separately from RocksDB's own files. */
 		if (ending > 0 && name < dot &&
 			(name - text < 4 || strncmp(name - 4, "tmp/", 4) != 0)) {
 			snprintf(out, PS_FILE_NAME_BYTES, "%.*s", (int)(dot - name) + ending, name);
@@ -39,7 +41,8 @@ static void health_add_damage(
 {
 	struct ps_damage damage = {.shard = shard};
 	const char *cause = strstr(why, "Corruption: ");
-	/* RocksDB does not name a blob file whose checksum fails. */
+	/* RocksDB's error about a wrong checksum in a blob file does not say which file, so record
+	 * "*.blob". */
 	if (!ps_health_find_file(why, damage.file) && cause != NULL && strchr(cause, '/') == NULL &&
 		strcasestr(cause, "blob") != NULL) {
 		snprintf(damage.file, sizeof(damage.file), "*.blob");

@@ -70,10 +70,11 @@ struct ps_piece_request {
 struct ps_piece {
 	uint64_t upto; /* the last offset of this range of records; 0 if it is empty */
 	uint64_t hash;
-	struct rt_bytes rows; /* offset u64, size u32 and bytes of each record */
+	/* the records, each as its offset (u64), its size (u32) and its bytes */
+	struct rt_bytes rows;
 };
-/* Reads the records that a repairing replica asks for; the request may be invalid. The result
- * borrows its rows from `buffer`. */
+/* Reads the records that another replica requests in order to repair its log. The request is
+ * untrusted, and may be invalid. The result's `rows` point into `buffer`. */
 struct ps_piece ps_piece_read(
 	struct ps_store *store, const struct ps_piece_request *request, struct pr_buffer *buffer);
 
@@ -87,8 +88,8 @@ struct ps_repair_port {
 	 * to abort the repair. */
 	bool (*proceed)(void *arg);
 	void *arg;
-	/* Returns true if the Raft replica knows that its record at this offset has another
-	 * term. */
+	/* Returns true if this node's Raft replica knows that the record at this offset has a term
+	 * other than `term`. */
 	bool (*contradicts)(struct ps_store *store, uint32_t shard, uint64_t offset, uint64_t term);
 };
 /* Replaces a damaged table file of a log (PS_REMEDY_FETCH), with records from other replicas.

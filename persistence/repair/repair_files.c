@@ -129,7 +129,8 @@ enum ps_remedy ps_repair_find_remedy(struct ps_store *store, const char *file)
 	if (!ps_live_file_find(store, file, &live)) {
 		return PS_REMEDY_NONE;
 	}
-	if (live.family == PS_LOG) { /* Files of the formats 1 and 2 may mix shards. */
+	/* In the store formats 1 and 2, one file may hold several shards. */
+	if (live.family == PS_LOG) {
 		return ps_get_u16(live.low) == ps_get_u16(live.high) ? PS_REMEDY_FETCH
 								     : PS_REMEDY_REFILL;
 	}

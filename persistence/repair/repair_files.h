@@ -4,9 +4,9 @@
  *
  * These files in the database's directory belong to repairs:
  *
- *   REPAIRS                struct ps_repair_tally, as text
- *   REBUILD                asks the next open to drop derived families
- *   000012.sst.replacement replaces 000012.sst, once that file is deleted
+ *   REPAIRS                the counts of past repairs (struct ps_repair_tally), as text
+ *   REBUILD                asks the next open to drop the column families derived from the logs
+ *   000012.sst.replacement takes the place of the table file 000012.sst, once that is deleted
  */
 #ifndef PERSISTENCE_REPAIR_REPAIR_FILES_H
 #define PERSISTENCE_REPAIR_REPAIR_FILES_H
@@ -30,7 +30,8 @@ struct ps_live_file {
 struct ps_live_file *ps_live_files(struct ps_store *store, size_t *out_count);
 /* Returns false if there is no such file. */
 bool ps_live_file_find(struct ps_store *store, const char *name, struct ps_live_file *out);
-/* Finds the last offset of a shard's log without reading a block. Returns false if it cannot. */
+/* Finds the last offset of a shard's log from the key ranges of RocksDB's table files, without
+ * reading their data. Returns false if it cannot. */
 bool ps_live_files_find_end(struct ps_store *store, uint32_t shard, uint64_t *out);
 /* Shortens a range of offsets to exclude table files with a damaged footer, which RocksDB may
  * misread. */

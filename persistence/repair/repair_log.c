@@ -15,8 +15,10 @@
 #include "persistence/table.h"
 #include "runtime/base/hash.h"
 
-#define PIECE_BYTES    (64u * 1024u)        /* a piece may exceed this by one record */
-#define COMPARED_BYTES (4u * 1024u * 1024u) /* limit for a piece that is read for a comparison */
+/* size limit for one fetched range of records (a piece), which may exceed it by one record */
+#define PIECE_BYTES    (64u * 1024u)
+/* size limit for a range of records that is read for comparison with another replica's */
+#define COMPARED_BYTES (4u * 1024u * 1024u)
 #define PIECE_OFFSETS  (1u << 20)
 #define ROW_HEAD       12u
 #define REPLACEMENT    ".replacement"
@@ -32,17 +34,18 @@ struct piece_reader {
 	struct ps_piece piece;
 };
 
-/* Adds a record to the hash by which replicas compare a range of records. The hash ignores which
- * sweep has changed the record, and skips the placeholders of removed records. */
+/* Adds a record to the hash by which replicas compare a range of records. The hash leaves out the
+ * record's note of which sweep changed it, and skips the placeholders of removed records. */
 static uint64_t piece_add_to_hash(uint64_t hash, uint64_t offset, struct rt_bytes record)
 {
 	const uint64_t own = ps_sweep_hash(record);
 	return own == 0 ? hash : rt_hash_mix(hash + rt_hash_mix(own + offset)) | 1;
 }
 
-/* Adds a record to the response for a repairing replica. Omits the placeholder of a removed record
- * if the requester would read a missing row as the same placeholder. The last placeholder is sent,
- * because the last row of a log shows where it ends. */
+/* Adds a record to the response for a replica that is repairing its log. A record that a sweep has
+ * removed is read as a placeholder, which is omitted if the requester would read the missing row as
+ * the same placeholder. A placeholder at the end of the range is always sent, because the last row
+ * of a log shows where the log ends. */
 static bool piece_add_record(void *arg, uint64_t offset, struct rt_bytes bytes)
 {
 	struct piece_reader *reader = arg;
@@ -155,8 +158,8 @@ struct replacement {
 	bool compares, must_compare, is_outvoted;
 
 	struct ps_piece_request request; /* the request in flight */
-	/* The hash of another replica's records that differ from the local ones, or 0. They are
-	 * taken if a second replica sends the same. */
+	/* If another replica has sent records that differ from the local ones: their hash;
+	 * otherwise 0. Those records replace the local ones if a second replica sends the same. */
 	uint64_t dissent;
 };
 
@@ -354,8 +357,8 @@ static rt_err replacement_again(const struct replacement *job)
 	return rt_errinfo_set(job->info, RT_E_AGAIN, "%s is being compacted", job->old.name);
 }
 
-/* Checks that the block after the file's key range is readable, because RocksDB reads it when it
- * ingests the replacement. */
+/* Checks that the first block after the key range of the table file being replaced is readable,
+ * because RocksDB reads that block when it ingests the new file. */
 static rt_err replacement_check_successor(const struct replacement *job)
 {
 	uint8_t low[PS_KEY_LOG], high[PS_KEY_NAMED + 1];
@@ -398,8 +401,8 @@ static rt_err replacement_exchange(struct replacement *job, const char *path)
 	return err;
 }
 
-/* Swaps the new table file for the damaged one. Needs the lock `indexing`, so that no wipe,
- * checkpoint or sweep changes the log. */
+/* Replaces the damaged table file with the new one. The caller holds the store's lock `indexing`,
+ * so that no wipe, checkpoint or sweep changes the log. */
 static rt_err replacement_swap(struct replacement *job, bool rebuilds)
 {
 	struct ps_store *store = job->store;

@@ -168,8 +168,8 @@ static bool scrub_hash_record(void *arg, uint64_t offset, struct rt_bytes bytes)
 	sum->out->sweeping |= needs > sum->out->sweep;
 	const uint64_t hash = needs == 0 ? rt_hash(bytes.data, bytes.size) : ps_sweep_hash(bytes);
 	if (hash != 0) {
-		/* Placeholders of removed records hash to 0, and are skipped: their number in a gap
-		 * depends on how the gap is stored. */
+		/* Placeholders of removed records hash to 0, and are skipped: how many of them a
+		 * read yields depends on how the replica stores the removed range. */
 		sum->out->hash = rt_hash_mix(sum->out->hash + rt_hash_mix(hash + offset));
 	}
 	sum->out->last = offset;

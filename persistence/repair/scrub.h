@@ -56,16 +56,17 @@ bool ps_scrub_check_sizes(struct ps_store *store);
 RT_NODISCARD rt_err ps_scrub_hash(struct ps_store *store, uint32_t shard, uint64_t from,
 	uint64_t upto, struct ps_log_hash *out);
 /* Reports as damaged the file whose record at `offset` differs from the other replicas, and
- * describes it in `info`. Returns false if no file has the record, or ps_scrub_note_outvoted
- * fails. */
+ * describes it in `info`. Returns false if no file has the record, or if the difference cannot be
+ * recorded durably (ps_scrub_note_outvoted). */
 bool ps_scrub_report_record(
 	struct ps_store *store, uint32_t shard, uint64_t offset, struct rt_errinfo *info);
 
 /* Durably records, for the next start, that a record differed from the other replicas, so that
  * readers of the log may have read wrong data. */
 RT_NODISCARD rt_err ps_scrub_note_outvoted(struct ps_store *store, struct rt_errinfo *info);
-/* Sets *out_ms to the Unix time before which views may have been built from a wrong record, or to 0
- * if no wrong record was found. Call it at startup, before any view reads the store in `dir`. */
+/* If a scrub has found a record that differed from the other replicas, sets *out_ms to the Unix
+ * time before which views may have been built from that record. Otherwise sets it to 0. Call it at
+ * startup, before any view reads the store in `dir`. */
 RT_NODISCARD rt_err ps_scrub_date_outvoted(
 	const char *dir, uint64_t *out_ms, struct rt_errinfo *info);
 

@@ -16,9 +16,10 @@
 
 #include "runtime/base/err.h"
 
-/* Truncates a torn last record from the manifest or the newest write-ahead log in `dir`, syncs the
- * file and logs it. *out_repaired says whether there was such a record. The journal or the
- * file HIGHWATER later shows whether durable records are missing. May return RT_E_IO. */
+/* Truncates a torn last record from RocksDB's manifest or newest write-ahead log in `dir`, syncs
+ * the file, and logs the repair. *out_repaired says whether there was such a record. Whether
+ * durable records are missing is checked later, against the journal or, in a legacy store, the file
+ * HIGHWATER (legacy_format.h). May return RT_E_IO. */
 RT_NODISCARD rt_err ps_torn_repair(const char *dir, bool *out_repaired);
 
 #endif

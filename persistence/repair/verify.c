@@ -33,7 +33,8 @@ struct verify {
 	/* A sweep (removal of records) is half done, here or in the replica that this log was
 	 * copied from. */
 	bool sweeping;
-	uint64_t watermark; /* records above this offset may be uncommitted, and need no rows */
+	/* records above this offset may be uncommitted, so they need not have index rows */
+	uint64_t watermark;
 	struct known *known;
 	size_t known_count, known_cap;
 	/* Counts of the records that have an index row, and of those that need one. */

@@ -50,18 +50,20 @@ struct ps_sweep_status {
 };
 struct ps_sweep_status ps_sweep_status_of(const struct ps_store *store, uint32_t shard);
 
-/* Records whether the committed log has caught up with its leader. If it has, and the placeholder
- * of a removed record still names a sweep beyond the log's end, then that placeholder dates from
- * before a restore or a recovery, and the sweep will never arrive. */
+/* Records whether this replica has caught up with its leader's committed log. The placeholder of a
+ * removed record names the sweep that removed it. If the replica has caught up, and that sweep
+ * still lies beyond the log's end, then the placeholder dates from before a restore or a recovery,
+ * and the sweep will never arrive. */
 void ps_sweep_set_current(struct ps_store *store, uint32_t shard, bool is_current);
 
 /* Applies all pending sweeps, and purges the removed data from the files. The store must have no
  * writer and be fully indexed. Blocks. After a failure the store is as usable as before. */
 RT_NODISCARD rt_err ps_sweeps_finish(struct ps_store *store, struct rt_errinfo *info);
 
-/* Returns true if a leader whose store has all committed records must apply a sweep before it
- * serves, because its log was copied while partly swept. If the log lacks the needed sweep, that
- * sweep was lost in a recovery, and is ignored. */
+/* Returns true if a new leader, whose store has all committed records, must first apply a sweep
+ * before it serves the shard. That is the case if its log was copied from a replica that was part
+ * way through the sweep. If the log lacks that sweep's records, they were lost in a recovery, and
+ * the sweep is ignored. */
 static inline bool ps_sweep_blocks_leader(struct ps_sweep_status status)
 {
 	return status.applied < status.needed && status.applied < status.newest;

@@ -22,10 +22,13 @@ struct ps_sweep_run {
 	uint64_t sweep; /* the sweep's number; 0 before the first step */
 	struct ps_sweep_part {
 		uint64_t offset, from, upto;
-	} * parts; /* the sweep's SweepRange records that are not applied yet, ascending */
+		/* the sweep's records that each list what to remove from a range of offsets (SweepRange),
+	 * and are not applied yet; in ascending order */
+	} * parts;
 	size_t count, cap;
-	struct ps_patches patches;  /* edits of events, logged since the previous sweep */
-	uint64_t below;             /* sweeping goes backwards, and is done from this offset on */
+	struct ps_patches patches; /* edits of events, logged since the previous sweep */
+	/* the log is swept from its end backwards; offsets from this one up are finished */
+	uint64_t below;
 	uint64_t reach;             /* the highest offset that the sweep covers */
 	uint64_t examined, removed; /* counts of records so far */
 	struct rt_errinfo info;
@@ -54,7 +57,8 @@ RT_NODISCARD rt_err ps_sweep_window_open(
  * rewritten record, or empty for PS_SWEEP_REMOVES. */
 RT_NODISCARD rt_err ps_sweep_window_edit(struct ps_sweep_window *window,
 	const struct ps_sweep_edit *edit, struct rt_bytes replacement);
-/* Applies the edits atomically if err is RT_OK, and frees the window. Returns the first error. */
+/* Applies the window's edits atomically if err is RT_OK, and frees the window (see
+ * ps_sweep_window_open). Returns the first error. */
 RT_NODISCARD rt_err ps_sweep_window_close(struct ps_sweep_window *window, rt_err err);
 
 #endif

@@ -91,9 +91,9 @@ static rt_err entity_trim_index(const struct entity_trim *trim)
 	return ended != RT_OK ? ended : err;
 }
 
-/* Deletes the entity's snapshot rows that are keyed by sequence number, which older versions wrote.
- * Also deletes the current snapshot, unless it is newer than the removed events and no event was
- * edited by a patch. */
+/* Deletes the entity's snapshot rows that are keyed by sequence number, which older Troupe versions
+ * wrote. Also deletes the current snapshot, unless it is newer than the removed events and no patch
+ * has edited one of the entity's events. */
 static rt_err entity_trim_snapshots(const struct entity_trim *trim)
 {
 	rocksdb_column_family_handle_t *family = trim->store->rocks.family[PS_SNAPSHOTS];

@@ -7,7 +7,8 @@
 #define PS_SWEEP_PAUSE_FACTOR  9u    /* a pause lasts this many times as long as its step */
 #define PS_SWEEP_BUSY_COMMANDS 1000u /* commands per second above which a sweep pauses */
 
-/* Returns the pause after a step that took took_ms, while the node served `commands` commands. */
+/* Returns how long a sweep should pause after a step that took took_ms, during which the node
+ * served `commands` commands. */
 static inline uint64_t ps_sweep_pause_ms(uint64_t took_ms, uint64_t commands)
 {
 	return commands * 1000 > PS_SWEEP_BUSY_COMMANDS * (took_ms + 1)

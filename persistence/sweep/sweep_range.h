@@ -56,8 +56,8 @@ RT_NODISCARD rt_err ps_sweep_record_read(struct ps_store *store, uint32_t shard,
 
 enum ps_sweep_effect {
 	PS_SWEEP_KEEPS,
-	/* The record is rewritten but keeps its events: its ended timers are cleared, its reply is
-	 * dropped, or a patch is applied. */
+	/* The record is rewritten but keeps its events: it loses its timers that are no longer
+	 * pending, or its command's reply, or a patch edits it. */
 	PS_SWEEP_CLEARS,
 	PS_SWEEP_REDUCES, /* the record loses everything but its timers */
 	PS_SWEEP_REMOVES
@@ -71,7 +71,7 @@ bool ps_sweep_range_has_timer(const struct ps_sweep_range *range, uint64_t ticke
 struct ps_sweep_edit {
 	uint64_t offset;
 	struct rt_bytes bytes;   /* the encoded record, after patches have edited it */
-	struct ps_record record; /* the record as stored, before those edits */
+	struct ps_record record; /* the record as stored, before any patch has edited it */
 	/* The sweep's range of offsets that includes the record. If NULL, the sweep leaves the
 	 * record's timers unchanged. */
 	const struct ps_sweep_range *range;
@@ -83,9 +83,9 @@ struct ps_sweep_edit {
  * loses its reply. edit->range may be NULL. A record that a patch has edited never gets
  * PS_SWEEP_KEEPS, because it must be rewritten. */
 void ps_sweep_edit_judge(struct ps_sweep_edit *edit);
-/* Replaces the content of `out` with the record as rewritten by PS_SWEEP_CLEARS or
- * PS_SWEEP_REDUCES. Sets the record's needs_sweep to `sweep`, so that a copy of the log knows which
- * sweep to apply. */
+/* Replaces the content of `out` with the record as edit->effect (PS_SWEEP_CLEARS or
+ * PS_SWEEP_REDUCES) rewrites it. Sets the record's needs_sweep to `sweep`, so that a node that
+ * copies the log knows which sweep it must apply. */
 void ps_sweep_rewrite(const struct ps_sweep_edit *edit, uint64_t sweep, struct pr_buffer *out);
 /* Returns a hash of a record that ignores which sweep changed it. Returns 0 for the placeholder
  * that stands for a removed record. */

@@ -1,7 +1,8 @@
 /*
  * sweep_rows.c - removes and rewrites the RocksDB rows of swept records.
  *
- * The rows derived from a record can only be found through that record. So each window first
+ * A sweep is applied to one range of offsets (a window) at a time. The rows derived from a record,
+ * such as its index rows, can only be found through that record. So for each window it first
  * deletes the derived rows and flushes the deletions, and then changes the log with one ingested
  * file.
  */
@@ -24,7 +25,8 @@
 /* most bytes of table files to rewrite for one window (a range of offsets that is swept at once) */
 #define WINDOW_BYTES     (128u << 20)
 #define ENTITIES_BYTES   (8u << 20)
-#define ENTITIES_AT_ONCE 128u /* entities whose index rows are edited while the indexer waits */
+/* most entities whose index rows are edited in one batch, during which the indexer waits */
+#define ENTITIES_AT_ONCE 128u
 /* The packed lists of command ids (id_list.h) still hold the ids of removed records. They are
  * dropped when more than 1 in ID_LISTS_SHARE records has been removed, by one sweep or by all
  * sweeps since the lists were last dropped. */
@@ -258,8 +260,9 @@ static bool window_events_have_tag(struct rt_bytes events, struct rt_bytes tag)
 	return found;
 }
 
-/* Deletes the record's tag rows, except for the tags in `left`, the events that remain after the
- * sweep. Returns the window's entry for the record's entity. */
+/* Deletes the record's rows in the tag index, except for tags that still occur in `left`, the
+ * record's events that remain after the sweep. Returns the entry of the record's entity in
+ * window->entities. */
 static struct ps_sweep_entity *window_forget_tags(
 	struct ps_sweep_window *window, const struct ps_sweep_edit *edit, struct rt_bytes left)
 {

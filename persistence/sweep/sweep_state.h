@@ -15,14 +15,19 @@
 #include "persistence/record.h"
 
 enum ps_residue {
-	PS_RESIDUE_TIMERS = 1, /* removed data remains in the journal and the files of timers */
+	/* removed data remains in the journal, and in the RocksDB files that store timers */
+	PS_RESIDUE_TIMERS = 1,
 	/* removed data also remains in the files of the index, the tags and the snapshots */
 	PS_RESIDUE_EVENTS = 2
 };
 
 struct ps_sweep_state {
-	_Atomic uint64_t newest, applied, needed, patched; /* as in struct ps_sweep_status */
-	_Atomic uint64_t begun; /* the newest sweep that has begun to be applied */
+	/* Log offsets: of the newest committed sweep, of the last applied sweep, of a sweep without
+	 * which this log is inconsistent, and of the newest patch. See struct ps_sweep_status. */
+	_Atomic uint64_t newest, applied, needed, patched;
+	/* the newest sweep that this replica has begun to apply, as the offset of the sweep's last
+	 * record */
+	_Atomic uint64_t begun;
 	/* Up to this offset, a gap in the log means that a sweep has removed the record. */
 	_Atomic uint64_t reach;
 	/* Nonzero if an index rebuild could not read the log, and so had to guess `begun` and

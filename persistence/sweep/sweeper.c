@@ -165,8 +165,8 @@ static rt_err sweeper_replace_journal(struct ps_sweeper *sweeper)
 	return RT_OK;
 }
 
-/* Sets the share of blob files that a compaction rewrites. By default it moves large snapshots only
- * out of the oldest blob files. */
+/* Sets the fraction of the snapshots' RocksDB blob files, oldest first, that a compaction rewrites.
+ * By default a compaction moves large snapshots only out of the oldest blob files. */
 static rt_err sweeper_set_blob_cutoff(
 	struct ps_store *store, const char *share, struct rt_errinfo *info)
 {
@@ -212,8 +212,8 @@ static rt_err sweeper_compact_events(struct ps_sweeper *sweeper)
 }
 
 /* Rewrites the files that still hold removed data: the journal, and the column families derived
- * from the log. Clearing `residue` at the end loses nothing, because only this thread adds to
- * it. */
+ * from the log. Then clears each shard's `residue`, the flags that say what remains to be purged.
+ * No flag is lost meanwhile, because only this thread sets them. */
 static rt_err sweeper_purge(struct ps_sweeper *sweeper)
 {
 	struct ps_store *store = sweeper->store;

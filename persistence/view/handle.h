@@ -63,11 +63,15 @@ struct ps_view {
 	bool forgets; /* parked events were deleted, but their data may remain in SQLite's WAL */
 	bool in_db;   /* true once the first statement has opened the database's transaction */
 	bool spoiled; /* true for a build that has failed, and must be restarted */
-	bool apart;   /* true if the swap skips the comparison of offsets (ps_view_replace) */
+	/* true if this generation goes live without a check that it has reached the old one's
+	 * offsets (ps_view_replace) */
+	bool apart;
 	struct troupe_tx tx;
 	uint64_t *advanced; /* each shard's new offset in this transaction; 0 if unchanged */
-	int64_t *marks;     /* their history marks (proto/position.h), packed by ps_meta_mark */
-	uint32_t *moved;    /* the shards that have a new offset in `advanced` */
+	/* For each offset in `advanced`, its history mark (proto/position.h), encoded by
+	 * ps_meta_mark. */
+	int64_t *marks;
+	uint32_t *moved; /* the shards that have a new offset in `advanced` */
 	uint32_t moved_count;
 };
 
@@ -96,8 +100,9 @@ struct ps_view_backend {
 	/* Reconnects to the same generation after the connection was lost. */
 	rt_err (*reopen)(struct ps_view *view, struct rt_errinfo *info);
 	void (*close)(struct ps_view *view); /* may be called after a failed open */
-	/* Writes the advanced offsets in the open transaction. Returns RT_E_FENCED if this instance
-	 * does not own one of the shards, or the generation is neither live nor being built. */
+	/* Writes the shards' new feed offsets in the open transaction. Returns RT_E_FENCED if this
+	 * instance of the projection does not own one of the shards, or the generation is neither
+	 * live nor being built. */
 	rt_err (*advance)(struct ps_view *view, struct rt_errinfo *info);
 	/* Returns RT_E_FENCED if the generation is no longer live, or no longer this builder's. */
 	rt_err (*check)(struct ps_view *view, struct rt_errinfo *info);
@@ -126,8 +131,9 @@ const struct ps_view_backend *ps_backend_of(const char *url, struct rt_errinfo *
 void ps_view_slot_name(char out[PS_SLOT_NAME_MAX], const char *projection, uint32_t slot);
 
 /* ---- the tables of a generation (meta.c) ---- */
-/* Encodes a history mark for storage, together with its offset: older versions update the offset
- * without the mark, which must then be ignored. Returns 0 if `mark` is 0. */
+/* Packs a position's mark (proto/position.h) and the offset that it belongs to into one SQL
+ * integer. Older versions update a view's offset but not its mark, and the packed offset reveals
+ * such an outdated mark. Returns 0 if `mark` is 0. */
 static inline int64_t ps_meta_mark(uint64_t offset, uint32_t mark)
 {
 	return mark == 0
@@ -155,7 +161,9 @@ rt_err ps_meta_create(struct ps_view *view, struct rt_errinfo *info);
 rt_err ps_meta_adopt(struct ps_view *view, struct rt_errinfo *info);
 /* Sets *out to true if the generation was created from exactly this declaration. */
 rt_err ps_meta_same(struct ps_view *view, bool *out, struct rt_errinfo *info);
-/* Returns RT_E_FENCED if `live` is not the generation that this build is meant to replace. */
+/* `view` is a new generation that is being built, and `live` is the number of the generation that
+ * serves queries. Returns RT_E_FENCED if the build was meant to replace a generation other than
+ * `live`. */
 rt_err ps_view_still_wanted(const struct ps_view *view, uint64_t live, struct rt_errinfo *info);
 /* Assigns all shards of a resumed build to this instance. */
 rt_err ps_meta_own(struct ps_view *view, struct rt_errinfo *info);

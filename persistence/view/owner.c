@@ -56,9 +56,10 @@ rt_err ps_view_owner_put(
 static rt_err owner_probe_snapshot(struct ps_view_reader *reader, uint32_t ttl_ms,
 	struct ps_view_probe *probe, struct rt_errinfo *info)
 {
-	/* The oldest views have no `mark` column, hence "SELECT *". PostgreSQL rejects such a
-	 * prepared statement once its columns change, so the text includes the slot's name, which
-	 * gives each slot its own statement. */
+	/* Views created by early versions have no `mark` column, hence "SELECT *". PostgreSQL
+	 * rejects such a prepared statement once its result columns change, and they may differ
+	 * between slots. So the SQL comment names the slot, which gives each slot its own
+	 * statement. */
 	char query[PS_SLOT_NAME_MAX + 48];
 	snprintf(query, sizeof(query), "SELECT * FROM troupe_offsets /* %s */", reader->name);
 	uint64_t shards = 0;

@@ -66,7 +66,7 @@ struct checked_file {
 	struct checked_file *database; /* for a WAL, its database; otherwise this struct */
 	sqlite3_file *database_file;   /* SQLite's file object for `database` */
 	const char *name;
-	/* Used only for a database: */
+	/* Used only if the file is a database, not a WAL: */
 	enum file_state state;
 	bool has_room; /* true if the page size and reserved bytes leave space for checksums */
 	bool is_shim, rejects_zeros;
@@ -165,9 +165,9 @@ static bool pages_disk_works(const char *name)
 	return works;
 }
 
-/* Reads from `file`, or from the versions file if `file` is NULL. SQLite would report every EIO as
- * corruption, although the disk may recover. Here EIO counts as damage only if it repeats while
- * other reads succeed. */
+/* Reads from `file` or, if that is NULL, from the side file that holds each page's lowest allowed
+ * version (PS_PAGE_VERSIONS). SQLite would report every EIO as corruption, although the disk may
+ * recover. Here EIO counts as damage only if it repeats while other reads succeed. */
 static int pages_fetch(
 	const struct checked_file *self, sqlite3_file *file, void *to, int size, sqlite3_int64 at)
 {
@@ -227,15 +227,16 @@ static int pages_get_floor(struct checked_file *database, uint32_t number, uint3
 	return SQLITE_OK;
 }
 
-/* Makes the page's current version the lowest that it may have (its floor). Call pages_get_floor
- * for the page before, and pages_write_floors afterwards. */
+/* Records the page's current version number as its floor: the lowest version that a later read of
+ * the page may find. Call pages_get_floor for the page first, and pages_write_floors afterwards. */
 static void pages_put_floor(struct checked_file *database, uint32_t number, const uint8_t *page)
 {
 	memcpy(database->floors + (off_t)number * 4 % FLOORS_BYTES, page + TRAILER_AT, 4);
 	database->has_new_floors = true;
 }
 
-/* Versions wrap around, and compare as in RFC 1982. */
+/* Returns true if the version number in the page's trailer is older than `lowest`; false if
+ * `lowest` is 0. Version numbers wrap around, and compare as in RFC 1982. */
 static bool pages_is_older(const uint8_t *page, uint32_t lowest)
 {
 	return lowest != 0 && pages_word(page + TRAILER_AT, false) - lowest > INT32_MAX;
@@ -450,7 +451,8 @@ static int pages_write_frame(sqlite3_file *file, const uint8_t *page, sqlite3_in
 	int rc = SQLITE_OK;
 	wal->page_at = 0;
 	wal->chained_to = frame_at < wal->chained_to ? frame_at : wal->chained_to;
-	/* A transaction begins. Another program may have appended frames since the last one. */
+	/* This is a transaction's first WAL frame. Another program may have appended frames since
+	 * our last transaction, so bring their checksums up to date. */
 	if (frame_at == pages_frame_at(pages_count_frames(wal->database_file, WAL_COMMITTED))) {
 		rc = pages_chain_frames(file, frame_at);
 	}
@@ -466,7 +468,8 @@ static int pages_write_frame(sqlite3_file *file, const uint8_t *page, sqlite3_in
 		rc = wal->base->xWrite(file, page, PS_PAGE_SIZE, at);
 	}
 	wal->summed_to = rc == SQLITE_OK && is_next ? end : 0;
-	/* Only the frame that commits has the database's size in its header. */
+	/* Only the WAL frame that commits a transaction has a nonzero database size in its
+	 * header. */
 	if (rc != SQLITE_OK || !has_header || pages_word(wal->header + 4, true) == 0) {
 		return rc;
 	}

@@ -31,7 +31,9 @@
 #include <stdint.h>
 
 #define PS_PAGE_SIZE     4096
-#define PS_PAGE_VERSIONS "-versions" /* suffix of the file of pages' lowest allowed versions */
+/* Suffix of the file that stores the lowest version that each page may have, to detect lost
+ * writes. */
+#define PS_PAGE_VERSIONS "-versions"
 
 /* Registers the VFS once, and returns its name. The other functions need a connection that uses
  * it. */

@@ -197,7 +197,8 @@ static rt_err postgres_drop_state(
 	return found != 0 ? postgres_drop(sql, name, (uint64_t)found, info) : RT_OK;
 }
 
-/* Resumes an unfinished generation if it has the same declaration, and drops it otherwise. */
+/* Resumes building an unfinished generation of the view if it was begun with the same declaration
+ * of the projection, and drops that generation otherwise. */
 static rt_err postgres_resume(
 	struct ps_view *view, enum ps_view_phase phase, bool *out_resumed, struct rt_errinfo *info)
 {

@@ -13,7 +13,9 @@
 #define STATEMENTS     64u
 #define PARAMETERS_MAX 64u
 #define COLUMNS_MAX    256
-#define ROWS_DRAINED   1000 /* unwanted rows to read at most; then the connection is closed */
+/* Once the caller wants no more rows of a result, at most this many are read and discarded. If more
+ * follow, the connection is closed instead. */
+#define ROWS_DRAINED   1000
 
 /* Type OIDs from pg_type, which are the same in every server. */
 #define OID_BOOL    16u

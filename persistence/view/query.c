@@ -88,9 +88,9 @@ void ps_view_reader_close(struct ps_view_reader *reader)
 	free(reader);
 }
 
-/* Opens a snapshot, and reads its feed position. That read also keeps the generation's tables from
- * being dropped. Until then, two rebuilds in quick succession may drop the chosen generation, so
- * this function retries. */
+/* Opens a snapshot of the view's database, and reads the feed position stored in it. From that read
+ * on, the tables of the chosen generation cannot be dropped. Before it, two rebuilds in quick
+ * succession may drop them, so this function retries. */
 static rt_err view_query_snapshot(struct ps_view_reader *reader, uint32_t timeout_ms,
 	const struct ps_view_position *position, struct rt_errinfo *info)
 {

@@ -29,8 +29,9 @@ static rt_err share_run(
 	return ps_sql_change(share->view->sql, text, values, count, share->info);
 }
 
-/* Renews this instance's heartbeat, and deletes the instances that have expired. SQLite (ops->lock
- * is NULL) allows only one instance, so there all other instances are deleted. */
+/* Renews the heartbeat of this instance, one of the processes that write the view, in the table
+ * troupe_instances. Deletes the rows of instances not seen for ttl_ms. SQLite (ops->lock is NULL)
+ * allows only one instance, so there the rows of all other instances are deleted. */
 static rt_err share_see(struct share *share, uint32_t ttl_ms)
 {
 	const struct ps_sql_ops *ops = share->view->sql->ops;
@@ -43,8 +44,8 @@ static rt_err share_see(struct share *share, uint32_t ttl_ms)
 		"INSERT INTO troupe_instances (name, seen_ms) VALUES ($1, $2) "
 		"ON CONFLICT (name) DO UPDATE SET seen_ms = excluded.seen_ms",
 		me, 2));
-	/* An instance that was last seen in the future is removed too: the database's clock was set
-	 * back at an unknown time. */
+	/* Remove the expired instances, and also those last seen in the future: the database's
+	 * clock was set back, so their real age is unknown. */
 	struct troupe_value old[] = {troupe_integer(now_ms - (int64_t)ttl_ms),
 		troupe_integer(now_ms + (int64_t)ttl_ms), troupe_text(share->view->instance)};
 	return ops->lock == NULL

@@ -81,8 +81,8 @@ static inline rt_err ps_sql_script(struct ps_sql *sql, const char *text, struct 
 rt_err ps_sql_printf(struct ps_sql *sql, struct rt_errinfo *info, const char *format, ...)
 	RT_PRINTF(3, 4);
 
-/* Begins a transaction during which no other instance reassigns shards. The caller must call
- * ps_sql_end, even after an error. */
+/* Begins a transaction that locks out the other processes that share the view, so that none of them
+ * reassigns shards meanwhile. The caller must call ps_sql_end, even after an error. */
 static inline rt_err ps_sql_begin_locked(struct ps_sql *sql, struct rt_errinfo *info)
 {
 	RT_TRY(ps_sql_script(sql, sql->ops->begin, info));

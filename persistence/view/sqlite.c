@@ -191,8 +191,8 @@ static rt_err build_next(
 	return resumed ? RT_OK : make_file(view, info);
 }
 
-/* Starts a build. An earlier build that is not live yet keeps its generation number, so that
- * competing builders contend for the same lock. */
+/* Starts to build a new generation. If an earlier build is not live yet, its generation number is
+ * reused, so that competing builders contend for the same lock. */
 static rt_err build_live(struct ps_view *view, struct ps_current *current, struct rt_errinfo *info)
 {
 	struct ps_view_files found;
@@ -349,8 +349,9 @@ static rt_err sqlite_sizes(struct ps_view *view, struct ps_view_sizes *out, stru
 	return RT_OK;
 }
 
-/* Drops all generations but the live one, unless a build is running. A running build holds the lock
- * of the generation that it has resumed, or else of the highest generation. */
+/* Drops all generations but the live one, unless a rebuild is running. A running rebuild is
+ * recognized by its lock: on the unfinished generation that it has resumed, or else on the highest
+ * generation. */
 static rt_err sqlite_drop_unused(
 	struct ps_view *view, struct ps_current *current, struct rt_errinfo *info)
 {
@@ -404,7 +405,8 @@ static rt_err sqlite_reopen(struct ps_view *view, struct rt_errinfo *info)
 	return sqlite_connect(view, PS_SQLITE_WRITE, info);
 }
 
-/* An orderly close makes an undamaged build crash-safe, so that the next build can resume it. */
+/* Closes the view. If it is an undamaged, unfinished rebuild, its file is first made crash-safe, so
+ * that the next rebuild can resume from it. */
 static void sqlite_close_view(struct ps_view *view)
 {
 	const bool is_damaged = view->damage.code != RT_OK;

@@ -91,7 +91,8 @@ rt_err ps_current_write(const char *dir, const struct ps_current *current, struc
 	return ps_file_write(dir, "CURRENT", text, info);
 }
 
-/* Hashes the inode and modification time, so a replaced CURRENT is detected without reading it. */
+/* Hashes the inode and modification time of CURRENT, the file that names the view's live
+ * generation, so that its replacement is detected without reading it. */
 uint64_t ps_current_stamp(const char *dir)
 {
 	struct stat info;

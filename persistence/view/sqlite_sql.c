@@ -436,8 +436,9 @@ static rt_err sqlite_sql_find_blobs(struct sqlite *sqlite, struct rt_errinfo *in
 	return RT_OK;
 }
 
-/* A build can roll back, since SQLite keeps its rollback log in memory, but a crash leaves the file
- * unreadable. A build has a large page cache, because keys arrive in random order. */
+/* Settings for a view generation that is being built. Transactions can roll back, since SQLite
+ * keeps its rollback journal in memory, but a crash leaves the file unreadable. Such a database
+ * also gets a large page cache, because keys arrive in random order. */
 static const char build_set_up[] =
 	"PRAGMA journal_mode=MEMORY; PRAGMA synchronous=OFF; PRAGMA locking_mode=EXCLUSIVE; "
 	"PRAGMA application_id=1414682192; PRAGMA user_version=1";

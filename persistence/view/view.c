@@ -214,7 +214,7 @@ void ps_view_mark(struct ps_view *view)
 void ps_view_undo(struct ps_view *view)
 {
 	ps_write_set_undo(&view->tx.write_set);
-	view->tx.failed = false; /* the text stays for ps_view_failure */
+	view->tx.failed = false; /* the error text in tx.failure is kept, for ps_view_failure */
 }
 
 void ps_view_advance(struct ps_view *view, uint32_t shard, uint64_t offset, uint32_t mark)

@@ -45,11 +45,12 @@ struct ps_view_options {
 	uint32_t shard_count;
 	/* This instance's name, unique among the instances that divide the shards. */
 	const char *instance;
-	/* For a build: the live generation that it is meant to replace; 0 for any. */
+	/* When building a new generation: the live generation that it is meant to replace; 0 for
+	 * any. */
 	uint64_t instead_of;
 	uint32_t slot; /* selects this cluster's set of generations; below PS_VIEW_SLOTS */
-	/* For a build: true if the live generation is damaged, so the file CURRENT, which names it,
-	 * may be damaged too. */
+	/* Used when a new generation is built: true if the live generation is damaged. The file
+	 * CURRENT, which names the live generation, may then be damaged too. */
 	bool repairs;
 };
 
@@ -168,9 +169,10 @@ RT_NODISCARD rt_err ps_view_seal(struct ps_view *view, struct rt_errinfo *info);
  * shard, because readers would see older data. In PostgreSQL the comparison and the swap are
  * atomic; with SQLite the live generation's writer must pause meanwhile. */
 RT_NODISCARD rt_err ps_view_swap(struct ps_view *view, struct rt_errinfo *info);
-/* Like ps_view_swap without comparing offsets. Use it if the live generation is damaged, or was
- * built from a log that has since diverged, as after a restore. Settings that cannot be read are
- * lost. */
+/* Like ps_view_swap, but does not check that the new generation has caught up with the live one.
+ * Use it if the live generation is damaged, or was built from a log that has since diverged, as
+ * after a restore. Rows of the old generation's table troupe_settings that cannot be read are not
+ * carried over. */
 RT_NODISCARD rt_err ps_view_replace(struct ps_view *view, struct rt_errinfo *info);
 /* Makes the previous live generation live again. Returns RT_E_NOTFOUND if none was kept. */
 RT_NODISCARD rt_err ps_view_swap_back(
@@ -206,13 +208,15 @@ RT_NODISCARD rt_err ps_view_owner_put(
 struct ps_view_position {
 	uint64_t *offsets;
 	uint32_t *marks;
-	/* True for each shard that belongs to the instance named in the reader's options. */
+	/* True for each shard whose events are applied by the projection instance named in the
+	 * reader's options. */
 	bool *mine;
 };
 
 /* What ps_view_probe finds out about the live generation of one slot (one cluster's copy). */
 struct ps_view_probe {
-	/* The caller provides the arrays. They are not filled if the view's shard_count differs. */
+	/* The caller provides the arrays. They are not filled if the view was built for another
+	 * number of shards than the reader's. */
 	struct ps_view_position position;
 	uint64_t generation; /* the live generation; 0 if the slot is empty */
 	uint32_t shard_count;

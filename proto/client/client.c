@@ -259,8 +259,8 @@ void troupe_client_close(struct troupe_client *client)
 	client->closing = true;
 	pthread_mutex_unlock(&client->lock);
 	client_drain(client);
-	/* Wait for the threads that pr_client_unlock has let into nng without the lock. After this
-	 * loop no thread starts work on an aio. */
+	/* Wait for the threads that have released the lock in pr_client_unlock and are still inside
+	 * an nng call. After this loop no thread starts an asynchronous nng operation. */
 	while (atomic_load_explicit(&client->launching, memory_order_acquire) != 0) {
 		nng_msleep(1);
 	}

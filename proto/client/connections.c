@@ -193,7 +193,8 @@ static uint64_t connection_run_due(struct pr_connection *connection, uint64_t no
 	return looks ? now_ms + LOOK_MS : connection->due_ms;
 }
 
-/* Runs one loop iteration. Threads that change anything during poll() write to wake_fd. */
+/* Runs one iteration of the poll loop. The lock is released during poll(); a thread that changes a
+ * connection meanwhile writes to wake_fd to end the wait. */
 static void connections_turn(struct pr_connections *connections)
 {
 	struct pollfd fds[PR_CONNECTIONS_MAX + PR_ROUTES_MAX + 1];

@@ -216,7 +216,8 @@ static void nodes_watch(struct pr_node *node, uint64_t now_ms, struct pr_node_ac
 {
 	node->doubt_ticks -= node->doubt_ticks > 0;
 	if (!pr_node_connected(node)) {
-		/* Silence is not counted while disconnected: a reconnect proves the node alive. */
+		/* Reset the count of ticks without a response: a reconnect will prove that the node
+		 * is alive. */
 		pr_node_heard(node);
 		return;
 	}
@@ -357,7 +358,8 @@ void pr_node_actions_run(struct pr_node_actions *actions)
 	}
 	while (actions->ping != NULL) {
 		struct pr_node *node = actions->ping;
-		actions->ping = node->ping_next; /* Read it first: the callback may reuse it. */
+		/* Read ping_next first: the ping's callback may overwrite it. */
+		actions->ping = node->ping_next;
 		send_ping(node);
 	}
 }

@@ -67,10 +67,12 @@ struct pr_node {
 	uint32_t outstanding;      /* requests that have no response yet */
 	uint32_t outstanding_fast; /* the outstanding requests that are not long polls */
 	uint32_t quiet;            /* time without a response; see QUIET_PING for the unit */
-	/* How often the silence limit was doubled, because the node keeps going silent. */
+	/* How many times the wait before the node counts as silent was doubled, because the node
+	 * keeps going silent. */
 	uint32_t doublings;
 	uint64_t silent_at_ms; /* when the node was last found silent; 0 if never */
-	/* While nonzero, other nodes are preferred: the connection broke, or is being dialled. */
+	/* Ticks for which the client still prefers other nodes, because the connection to this node
+	 * broke or is being dialled. */
 	uint32_t doubt_ticks;
 	struct pr_node *ping_next; /* next in the list of nodes to ping */
 	enum pr_ping ping;
@@ -86,14 +88,15 @@ struct pr_node {
 	 * that got a final response was sent (told_at). They tell whether the node's response came
 	 * over the current connection. */
 	uint32_t asked_at, told_at;
-	uint64_t route_key; /* hash of the Route that the node sent for itself; 0 if it sent none */
+	/* hash of the address (Route message) that the node sent for itself; 0 if it sent none */
+	uint64_t route_key;
 };
 
 struct pr_nodes {
 	struct pr_node all[PR_NODES_MAX];
 	uint32_t count, current;
 	struct pr_node *direct; /* shard leaders that are dialled directly, linked by direct_next */
-	uint32_t dial_ticks;    /* ticks until another node may be dialled */
+	uint32_t dial_ticks;    /* ticks to wait before the client may dial one more node */
 	pthread_mutex_t *lock;
 	bool tls; /* true if a configured URL is tls+tcp */
 	/* tls_ops and `connections` are NULL unless there is a TLS URL or a direct node. */
@@ -130,8 +133,9 @@ void pr_nodes_close(struct pr_nodes *nodes);
 bool pr_node_open_direct(struct pr_node *node, struct pr_nodes *nodes, struct rt_bytes ping);
 /* Dials a shard leader at this URL, unless it is connected or being dialled. */
 void pr_node_dial_direct(struct pr_node *node, const char *url);
-/* Returns true if this directly dialled shard leader is usable, and has responded to a ping with
- * the same Route that another node gave for it. `key` is the hash of that Route. */
+/* Returns true if this directly dialled shard leader is usable, and is the node that was expected:
+ * its response to a ping had the same Route message (its address) that another node gave for it.
+ * `key` is the hash of that Route. */
 bool pr_node_has_route(const struct pr_node *node, uint64_t key);
 
 bool pr_node_connected(const struct pr_node *node);

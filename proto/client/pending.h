@@ -29,7 +29,8 @@ struct pr_route;
 struct pr_pending {
 	TAILQ_ENTRY(pr_pending) in_queue;
 	LIST_ENTRY(pr_pending) in_wheel;
-	struct pr_pending *next;    /* links calls that one thread has taken out of the wheel */
+	/* links the calls that a thread has removed from the client's timer wheel */
+	struct pr_pending *next;
 	struct pr_request *request; /* NULL while the call is not in flight */
 	uint32_t request_index;
 	/* State for routing the call directly to its shard's leader (routes.h). */
@@ -48,12 +49,14 @@ struct pr_pending {
 	bool outcome_known; /* true if every attempt so far is known to have written nothing */
 	bool queued;
 	bool slow; /* true for a long poll, which is sent in a request of its own */
-	/* True for a view query. The node's TIMEOUT is then not retried, because it says why the
-	 * view is behind. */
+	/* True for a view query. A TIMEOUT response from the node is then not retried, because its
+	 * error text says why the view is behind. */
 	bool views;
 	uint16_t command_id_size;
 	uint32_t command_id_at; /* offset of the command id in `body` */
-	uint32_t body_size;     /* without call_id and timeout_ms, which each attempt adds */
+	/* size of `body`, the encoded call without call_id and timeout_ms, which each attempt
+	 * adds */
+	uint32_t body_size;
 	uint8_t body[];
 };
 
@@ -81,9 +84,9 @@ int pr_pending_check_metadata(
 	const struct troupe_call *call, struct rt_bytes metadata, struct rt_errinfo *info);
 /* Encodes one attempt, in at most body_size + PR_PENDING_OVERHEAD bytes. Its call_id is index + 1,
  * its place in the request. Its timeout is the time left until the deadline, but at most most_ms.
- * If an earlier attempt may still be in transit, the node is asked to store a refusal. Otherwise
- * the earlier attempt could arrive later and be accepted, after the caller was told of a
- * refusal. */
+ * If an earlier attempt may still be in transit, the node is asked to remember the command even if
+ * it is refused (the option `settled`). Otherwise the earlier attempt could arrive later and be
+ * accepted, after the caller was told of a refusal. */
 uint8_t *pr_pending_put(uint8_t *at, const struct pr_pending *pending, uint32_t index, uint64_t now,
 	uint64_t most_ms);
 
@@ -94,7 +97,7 @@ void pr_pending_finish_own(struct pr_pending *pending, int code, const char *err
 /* Ends a call at its deadline. connect_error says why there is no connection, or is "". */
 void pr_pending_finish_expired(struct pr_pending *pending, const char *connect_error);
 
-/* Records the result of an attempt that will be retried. */
+/* Records the node's error response `view` to an attempt of a call that will be retried. */
 void pr_pending_refused(struct pr_pending *pending, const struct pr_answer *view);
 
 /* Returns true if a call that got this code may be retried with the same command id. */

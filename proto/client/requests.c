@@ -15,8 +15,8 @@
 #include "runtime/base/random.h"
 
 #define MESSAGE_SOFT   ((size_t)PR_FRAME_MAX / 2) /* a larger message takes no more calls */
-/* Waiting calls are spread over the idle requests in shares of at least this many, unless a
- * request's own limit is lower. */
+/* Waiting calls are divided among the idle requests (each sends one message at a time) in batches
+ * of at least this many calls, unless a request's own limit is lower. */
 #define SPREAD_AT      8u
 #define BACKOFF_MIN_MS 10u
 #define BACKOFF_MAX_MS 1000u
@@ -551,9 +551,9 @@ static struct pr_pending *take_unsent(
 	return over;
 }
 
-/* Lock held. Cancels requests whose calls have all ended, or whose node is not going to respond.
- * Every tick repeats the cancellation, because it has no effect between the end of the send and the
- * start of the receive. */
+/* Cancels requests whose calls have all ended, or whose node is not going to respond. The caller
+ * holds the client's lock. Every clock tick cancels them again, because a cancellation is lost if
+ * it comes between the end of a request's send and the start of its receive. */
 static void requests_recall(struct troupe_client *client, struct pr_node_actions *actions)
 {
 	for (struct pr_request *request = client->all_requests; request != NULL;

@@ -42,8 +42,10 @@ enum pr_request_state {
 struct pr_request {
 	struct troupe_client *client;
 	struct pr_request *next; /* next in client->all_requests */
-	struct pr_route *route;  /* the owning route; NULL if for the configured nodes */
-	struct pr_node *node;    /* the target node; set while the request is not idle */
+	/* the route to a shard leader that owns this request; NULL if the request goes to the nodes
+	 * of the client's URL list */
+	struct pr_route *route;
+	struct pr_node *node; /* the target node; set while the request is not idle */
 	nng_ctx contexts[PR_NODES_MAX];
 	bool opened[PR_NODES_MAX];
 	nng_aio *aio;
@@ -55,7 +57,8 @@ struct pr_request {
 	uint32_t live;
 	uint64_t last_deadline_ms;
 	uint32_t ticks_left; /* ticks until the client fails over to another node */
-	/* The encoded message, kept until nng takes it or its exchange ends. */
+	/* The encoded message. It is kept until nng takes it or, on a connection of connections.h,
+	 * until `exchange` ends. */
 	nng_msg *message;
 	struct pr_request *go_next; /* next in the list of requests to send */
 	struct pr_pending **calls;
@@ -82,7 +85,8 @@ struct troupe_client {
 	bool closing, clock_stop;
 	/* Until this time nng may still receive the response to a request that was given up. */
 	uint64_t late_until_ms;
-	/* True while the clock thread ticks by itself; otherwise it waits for clock_wake. */
+	/* True while the client's timer thread (`clock`) wakes up periodically; otherwise that
+	 * thread sleeps until clock_wake is signalled. */
 	bool ticking;
 	struct pr_queue fast, slow;
 	struct pr_wheel wheel;

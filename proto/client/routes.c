@@ -136,7 +136,8 @@ static bool routes_is_down(const struct pr_route *route, uint64_t now_ms, uint32
 	       route->queue.count == 0 && now_ms - route->dialled_ms >= dialled_ago_ms;
 }
 
-/* Returns a reused or new route for a newly learned leader, or NULL if none is available. */
+/* Returns a route for a newly learned leader: an existing one whose connection is down and unused,
+ * or else a new one. Returns NULL if neither is available. */
 static struct pr_route *routes_take(struct pr_routes *routes, uint64_t now_ms)
 {
 	for (uint32_t i = 0; i < routes->count; i++) {

@@ -53,10 +53,12 @@ struct pr_routes {
 /* Initializes a zeroed struct. `ca` is as in struct troupe_credentials. */
 void pr_routes_init(
 	struct pr_routes *routes, struct pr_nodes *nodes, const char *token, const char *ca);
-/* Returns the hash of the call's entity, or 0 if such a call is never routed. */
+/* Returns the hash of the call's entity, or 0 if such a call is never sent directly to its shard's
+ * leader. */
 uint64_t pr_routes_hash(const struct troupe_call *call);
 
-/* Sets pending->route for a new call, and remembers the call until pr_routes_end_attempt. */
+/* Sets pending->route for a new call. Remembers the call until pr_routes_end_attempt, so that later
+ * calls to the same entity take the same route meanwhile. */
 void pr_routes_choose(struct pr_routes *routes, struct pr_pending *pending);
 void pr_routes_end_attempt(struct pr_pending *pending);
 /* Learns the route to the shard of the entity with this hash. `message` is the Route in a response

@@ -25,7 +25,8 @@ enum rt_budget {
 	RT_BUDGET_IDS,
 	/* Records that are cached for sending to followers. A shard can use at most 1 MiB. */
 	RT_BUDGET_REPLICAS,
-	RT_BUDGET_PEERS,   /* frames that wait to be sent, for two peer nodes */
+	/* frames that wait to be sent to other nodes; sized for the send queues of two peers */
+	RT_BUDGET_PEERS,
 	RT_BUDGET_TAILS,   /* the newest records, which are cached for feeds */
 	RT_BUDGET_PAGES,   /* other nodes' feed pages, kept for a reader's next request */
 	RT_BUDGET_VIEWS,   /* all memory that SQLite uses for views */

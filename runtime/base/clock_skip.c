@@ -1,4 +1,4 @@
-/* clock_skip.c - keeps the sum of the skipped time. */
+/* clock_skip.c - keeps the total time by which a test has moved the node's clock forward. */
 #include "runtime/base/clock_skip.h"
 
 #include <stdatomic.h>

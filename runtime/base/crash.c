@@ -1,4 +1,5 @@
-/* crash.c - the handlers of fatal signals and of exit() that write the crash line. */
+/* crash.c - the handlers of fatal signals and of exit(), which log one line that says which
+ * application code was running. */
 #include "runtime/base/crash.h"
 
 #include <signal.h>

@@ -83,8 +83,8 @@ static inline const char *rt_errinfo_text(const struct rt_errinfo *info, rt_err 
 }
 
 #ifdef __clang_analyzer__
-/* The analyzer sees one file at a time. Without these macros it would assume that the two functions
- * can return RT_OK for any code. */
+/* Clang's static analyzer sees one file at a time. Without the macros below it would assume that
+ * rt_errinfo_set and rt_errinfo_wrap can return RT_OK whatever `code` they are given. */
 static inline rt_err rt_errinfo_returns(rt_err code, rt_err same)
 {
 	(void)same;

@@ -20,8 +20,8 @@ uint64_t rt_memory_limit(void);
 /* Returns the size that a buffer of normally `usual` bytes gets under a memory limit of `limit`
  * bytes. */
 uint64_t rt_memory_scale(uint64_t usual, uint64_t limit);
-/* Returns the size that a buffer of normally `usual` bytes gets under this process's memory
- * limit. */
+/* Scales a buffer's default size, `usual` bytes, to this process's memory limit. The size shrinks
+ * in proportion if the limit is below RT_MEMORY_AMPLE. */
 uint64_t rt_memory_share(uint64_t usual);
 
 /* Returns the smallest memory limit, in bytes, of the process's cgroups, or UINT64_MAX if there is

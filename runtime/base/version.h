@@ -12,8 +12,9 @@
 /* Returns the version as "MAJOR.MINOR.PATCH", which is VERSION in the Makefile. */
 const char *rt_version(void);
 
-/* Returns the abbreviated commit hash, followed by "-dirty" if tracked files had changes, or
- * "unknown" in a program that is linked without the commit. */
+/* Returns the abbreviated hash of the git commit that this program was built from, followed by
+ * "-dirty" if tracked files had changes. Returns "unknown" if the hash was not linked into the
+ * program. */
 const char *rt_version_commit(void);
 
 #endif

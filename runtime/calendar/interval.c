@@ -45,7 +45,8 @@ static struct term interval_term(const char *at)
 	return term;
 }
 
-/* Returns true, and fills *out, if `kind` followed by these words is a valid rule. */
+/* Returns true, and fills *out, if `kind` (such as "daily") followed by `words` is a valid schedule
+ * rule. */
 static bool interval_reads_as(const char *kind, const char *words, struct rt_parsed_rule *out)
 {
 	char text[2 * RT_RULE_MAX];
@@ -203,7 +204,7 @@ rt_err rt_interval_read(const char *words, struct rt_parsed_rule *parsed, struct
 		return interval_refuse_offset(first, parsed->every_ms, info);
 	}
 	if (parsed->every_ms % 10 != 0) {
-		/* The stored text gives seconds with only two decimals. */
+		/* The rule is stored as text, in which seconds have only two decimals. */
 		return rt_scan_expected("a multiple of 10ms", rt_bytes_str(words), info);
 	}
 	interval_print(parsed);

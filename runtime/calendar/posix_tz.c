@@ -121,9 +121,9 @@ static int32_t posix_tz_last_day(const struct rt_posix_tz_season *season, int ye
 	return day < posix_tz_first_day(year, season->month + 1) ? day : day - 7;
 }
 
-/* Narrows the period around time_s to one side of the transition that ends a season in `year`. If
- * two transitions coincide, the one passed later wins; that is how daylight saving time can last
- * all year. */
+/* Shrinks `period`, the span around time_s with one UTC offset, so that it does not cross the
+ * transition from season `ending` to `following` in `year`. If two transitions coincide, the one
+ * from the later call wins; that is how daylight saving time can last all year. */
 static void posix_tz_narrow(struct rt_period *period, int64_t time_s,
 	const struct rt_posix_tz_season *ending, const struct rt_posix_tz_season *following,
 	int year)

@@ -128,9 +128,9 @@ static int64_t rule_latest_reading(const struct rt_rule *rule, int64_t time_s)
 	}
 }
 
-/* Returns the first time at or after from_s at which the zone reaches or skips a matching local
- * time for the first time. The rule thus fires once both when an hour is skipped and when an hour
- * is repeated. */
+/* Returns the earliest time, at or after from_s, at which the zone's clock shows or jumps over a
+ * local time that matches the rule and that the clock has not shown before. The rule thus fires
+ * exactly once, both when daylight saving time skips an hour and when it repeats one. */
 static int64_t rule_first_reached(const struct rt_rule *rule, int64_t from_s)
 {
 	const int64_t wall_s =

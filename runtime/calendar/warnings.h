@@ -13,8 +13,8 @@
 /* Checks a cron rule. `words` are its five fields as the user typed them. */
 void rt_rule_warn_cron(const char *const words[RT_CRON_FIELDS], const struct rt_pattern *pattern,
 	char out[RT_WARNING_CHARS]);
-/* Checks the days of a weekly or monthly rule. `word` is what the user typed, and `set` is what it
- * was parsed to. */
+/* Writes a warning to `out` if the days of a weekly or monthly rule are probably a mistake. `word`
+ * is the list of days as the user typed it, and `set` is its parsed form. */
 void rt_rule_warn_days(
 	enum rt_cron_field field, const char *word, uint64_t set, char out[RT_WARNING_CHARS]);
 void rt_rule_warn_zone(const char *name, char out[RT_WARNING_CHARS]);

@@ -64,14 +64,18 @@ struct rt_loop {
 struct rt_thread {
 	alignas(128) _Atomic uint32_t park;           /* see park.h */
 	alignas(128) _Atomic(struct rt_post *) posts; /* incoming posts, newest first */
-	alignas(128) _Atomic uint64_t epoch; /* counts attempts to park, for rt_system_stop */
+	/* Counts the thread's attempts to go to sleep, so that rt_system_stop can tell one long
+	 * sleep from two sleeps with work in between. */
+	alignas(128) _Atomic uint64_t epoch;
 
 	alignas(128) struct rt_system *system;
 	void *data;
 	uint32_t index;
 	struct rt_run run;
 	struct rt_timers timers;
-	struct rt_random *chaos; /* draws the limits of a round in a simulation; otherwise NULL */
+	/* in a simulation, randomizes how many mailboxes and messages are served in a row;
+	 * otherwise NULL */
+	struct rt_random *chaos;
 	struct rt_loop loop;
 };
 
@@ -112,8 +116,9 @@ void rt_loop_close(struct rt_thread *thread);
 /* Makes the thread look at its posts, and wakes it if it is parked. Any thread may call this. */
 void rt_loop_notify(struct rt_thread *thread);
 
-/* Runs one round, and further rounds for about budget_ns while mailboxes have messages. A slice
- * makes no system call of its own, and reads the time only from the system's time source. */
+/* Runs a slice of the thread's work: one scheduler round, and further rounds for about budget_ns
+ * while mailboxes have messages. A slice makes no system call of its own, and reads the time only
+ * from the rt_system's time source. */
 void rt_slice(struct rt_thread *thread, uint64_t budget_ns);
 /* Returns true if the thread has no waiting mailbox message, post (a task queued for the thread) or
  * wake-up from rt_loop_notify. Timers are not considered. */

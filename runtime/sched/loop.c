@@ -53,8 +53,8 @@ static void loop_on_wakeup(uv_timer_t *handle)
 	loop_unpark(thread);
 }
 
-/* Sets a libuv timer for the next rt_timer. Only a parked thread needs it, since each round fires
- * the timers that are due. */
+/* Sets a libuv timer for when the next rt_timer is due. Only a thread that is about to sleep needs
+ * it, since a working thread fires the due timers in each iteration of its loop. */
 static void loop_arm_wakeup(struct rt_thread *thread)
 {
 	uint64_t next_ms = rt_timers_next_ms(thread);
@@ -80,8 +80,8 @@ static bool loop_must_exit(const struct rt_thread *thread)
 
 static void loop_park(struct rt_thread *thread)
 {
-	/* Do not park if the thread must exit. The last slice may have consumed the notification
-	 * from rt_system_stop, and no other will come. */
+	/* Do not sleep if the thread must exit. The last batch of work may have consumed the
+	 * notification from rt_system_stop, and no other will come. */
 	if (loop_must_exit(thread)) {
 		return;
 	}
@@ -102,8 +102,8 @@ static void loop_park(struct rt_thread *thread)
 	}
 }
 
-/* Runs slices for SLICE_NS before libuv polls its descriptors again, since one iteration of the
- * libuv loop costs as much as a hundred messages. */
+/* Runs the thread's pending work (rt_slice) for SLICE_NS before libuv polls its descriptors again,
+ * since one iteration of the libuv loop costs as much as handling a hundred messages. */
 static void loop_on_idle(uv_idle_t *handle)
 {
 	struct rt_thread *thread = handle->data;
@@ -127,8 +127,8 @@ static void loop_on_wake(void *thread)
 	loop_unpark(thread);
 }
 
-/* Runs before libuv blocks. A descriptor's callback may have pushed a message or started a timer
- * while the thread was flagged as parked. */
+/* Runs just before libuv blocks. If the thread is flagged as idle (parked), checks for new work,
+ * because an I/O callback may have queued a message or started a timer since. */
 static void loop_on_prepare(uv_prepare_t *handle)
 {
 	struct rt_thread *thread = handle->data;

@@ -29,8 +29,8 @@ static inline bool rt_park_notify(_Atomic uint32_t *word)
 	return (old & RT_PARK_PARKED) != 0;
 }
 
-/* Clears the word, on the owning thread. Returns true if rt_park_notify was called since the last
- * time. The acquire pairs with every rt_park_notify. */
+/* Clears the flags in *word, on the owning thread. Returns true if rt_park_notify was called since
+ * they were last cleared. The acquire pairs with the release in every rt_park_notify. */
 static inline bool rt_park_take(_Atomic uint32_t *word)
 {
 	return atomic_load_explicit(word, memory_order_relaxed) != 0 &&

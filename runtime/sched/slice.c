@@ -6,7 +6,9 @@
 #include "runtime/sched/core.h"
 
 #define ROUND_POSTS  256u /* most posted callbacks that run in one round of the scheduler */
-#define FLUSH_ROUNDS 5u   /* most rounds by which the flush hook is postponed */
+/* most scheduler rounds for which the flush hook (rt_thread_set_flush_hook) is postponed while more
+ * work waits */
+#define FLUSH_ROUNDS 5u
 
 bool rt_slice_is_idle(const struct rt_thread *thread)
 {

@@ -382,8 +382,8 @@ static bool needs_copy(const struct sh_alloc_group *group, uint64_t node)
 	return sh_members_find(&group->actual, node) < 0 && !sh_placement_has(&group->target, node);
 }
 
-/* Replaces one chosen node with a less loaded node, if that needs no additional copy of the shard.
- * Returns false if there is no such replacement. */
+/* Replaces one node of the placement with a less loaded node, if that does not increase the number
+ * of nodes to which the shard must be copied. Returns false if there is no such replacement. */
 static bool choose_better(
 	struct plan *plan, const struct sh_alloc_group *group, struct sh_placement *placement)
 {
@@ -411,8 +411,9 @@ static bool choose_better(
 	return false;
 }
 
-/* Rebalances the groups whose replicas have changed. Replicas were chosen group by group, which
- * leaves a node underloaded if it was already a member of all the last groups. */
+/* Evens out the nodes' loads by choosing again for the groups whose replicas this plan changes.
+ * Replicas were chosen one group at a time, which leaves a node underloaded if it could not be
+ * chosen for the last groups because it already belonged to them. */
 static void allocate_refine(struct plan *plan)
 {
 	const struct sh_allocation *in = plan->in;

@@ -40,7 +40,8 @@ struct sh_alloc_group {
 	struct sh_members actual; /* the members as last reported by the leader; empty if unknown */
 	/* 0 if the group has no leader now; its replicas then stay in place. */
 	uint64_t leader;
-	/* The group has long had no leader, so it does not count against moves_max. */
+	/* The group has had no leader for a long time, so it does not count against moves_max, the
+	 * limit on groups that move at once. */
 	bool lost;
 };
 

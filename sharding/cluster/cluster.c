@@ -33,8 +33,8 @@ static bool is_key(const char *text)
 	return size > 0 && size <= SH_CLUSTER_KEY_MAX && text[size] == '\0';
 }
 
-/* Bytes above ASCII are allowed, because the message's validation has checked that the text is
- * UTF-8. */
+/* Returns true if the text is short enough for a name, and has no ASCII control character.
+ * Non-ASCII bytes are allowed, because protobuf validation has checked that the text is UTF-8. */
 static bool cluster_is_name(const char *text)
 {
 	return strlen(text) <= SH_CLUSTER_NAME_MAX && !rt_has_ascii_control(rt_bytes_str(text));
@@ -469,9 +469,9 @@ static bool decide_configure(const Troupe__Cluster__ClusterState *state,
 	return true;
 }
 
-/* Emits the whole state as events, so that a sweep can remove the earlier events. The feature level
- * gets an event of its own, because that event makes older versions refuse the store and its
- * backups. */
+/* Handles the carry command: restates the whole state in new events, so that a sweep can remove the
+ * earlier events. The feature level gets an event of its own, because that event is what makes
+ * older Troupe versions refuse the store and its backups. */
 static bool cluster_decide_carry(const Troupe__Cluster__ClusterState *state, struct troupe_out *out)
 {
 	Troupe__Cluster__ClusterState event = *state;

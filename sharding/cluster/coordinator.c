@@ -222,7 +222,7 @@ static void answered_query(
 	} else if (code == TROUPE__CODE__CODE_NOT_FOUND && coordinator->state == NULL) {
 		coordinator_found(coordinator);
 	}
-	/* After any other response, the next tick queries again. */
+	/* If the query has failed, the next tick queries the cluster's state again. */
 	ask_state(coordinator);
 	sh_coordinator_decide(coordinator);
 }
@@ -236,7 +236,8 @@ static void answered_command(struct sh_coordinator *coordinator, uint32_t code, 
 			coordinator->doing, code);
 		moved = false;
 	}
-	if (!moved) { /* Back off, or the unchanged state would repeat the decision at once. */
+	/* Back off, or the coordinator would at once repeat the command for the unchanged state. */
+	if (!moved) {
 		coordinator->hold_ms = coordinator->now + TICK_MS;
 	}
 	coordinator->stale = true;

@@ -47,7 +47,9 @@ struct sh_coordinator_options {
 	 * coordinator is freed. If it is NULL, the node reports no build, and founds a cluster with
 	 * all features off. */
 	struct Troupe__Cluster__Build *build;
-	const char *zone; /* this node's zone, or NULL; reported and borrowed like `build` */
+	/* This node's zone, or NULL. Like `build`, it is sent in the node's reports, and borrowed
+	 * until the coordinator is freed. */
+	const char *zone;
 };
 
 RT_NODISCARD rt_err sh_coordinator_new(

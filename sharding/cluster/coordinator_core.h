@@ -36,10 +36,12 @@ struct sh_coordinator {
 	Troupe__Cluster__ClusterState *state; /* NULL until the entity has responded */
 	uint64_t version;                     /* sequence number of that state */
 	bool stale;                           /* a newer state exists, and must be queried */
-	/* asked_ms is when the state was last queried. No command is sent before hold_ms. */
+	/* asked_ms is when the entity "cluster" was last queried for its state. hold_ms is the end
+	 * of a backoff, before which no command is sent to that entity. */
 	uint64_t asked_ms, hold_ms;
 	struct sh_pending_call query, command;
-	bool asking; /* a call of port->ask is in progress */
+	/* true while port->ask is executing, to detect a port that responds before it returns */
+	bool asking;
 	uint64_t tickets;
 	const char *doing; /* name of the command in flight */
 

@@ -11,7 +11,8 @@
 /* The input in bit masks: a node is its index in in->nodes, and a set has one bit per node. */
 struct survey {
 	const struct sh_allocation *in;
-	uint64_t zone[SH_CLUSTER_NODES_MAX];      /* for each node, all nodes of its zone */
+	/* for each node, the set of all nodes in the same failure zone */
+	uint64_t zone[SH_CLUSTER_NODES_MAX];
 	uint64_t replicas[SH_CLUSTER_GROUPS_MAX]; /* the nodes that each group is placed on */
 	uint16_t shared[SH_CLUSTER_NODES_MAX]
 		       [SH_CLUSTER_NODES_MAX]; /* number of groups that both nodes hold */
@@ -158,8 +159,9 @@ static uint64_t form_from(
 	return set;
 }
 
-/* Returns the copyset that shares the fewest groups with outside nodes. Ties go to the copyset
- * whose nodes share the most groups with each other. */
+/* Forms a candidate copyset from each node in `unused`, and returns as a bit mask the one whose
+ * nodes share the fewest Raft groups with nodes outside it. Ties go to the candidate whose nodes
+ * share the most groups with each other. */
 static uint64_t form_best(const struct survey *survey, uint64_t unused, uint32_t left)
 {
 	const uint64_t all = UINT64_MAX >> (64 - survey->in->node_count);
@@ -180,7 +182,8 @@ static uint64_t form_best(const struct survey *survey, uint64_t unused, uint32_t
 	return best;
 }
 
-/* Returns false, and changes nothing, if the zones do not allow so many copysets. */
+/* Divides the nodes into `count` copysets, and stores them in survey->sets. Returns false, and
+ * changes nothing, if the nodes' zones do not allow that many copysets. */
 static bool form_all(struct survey *survey, uint32_t count)
 {
 	uint64_t unused = UINT64_MAX >> (64 - survey->in->node_count);

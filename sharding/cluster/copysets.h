@@ -15,7 +15,9 @@
 #include "sharding/cluster/allocate.h"
 
 struct sh_copysets {
-	uint64_t formed_for; /* a hash of the nodes, their zones and the number of replicas */
+	/* A hash of the inputs from which these copysets were formed: the nodes, their zones and
+	 * the number of replicas. */
+	uint64_t formed_for;
 	uint64_t nodes
 		[SH_CLUSTER_NODES_MAX]; /* each copyset, as a bit mask of indexes into in->nodes */
 	uint8_t of_group[SH_CLUSTER_GROUPS_MAX];

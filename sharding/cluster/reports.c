@@ -61,8 +61,9 @@ Troupe__Cluster__Build sh_reports_build(const struct sh_seen_node *seen)
 
 uint64_t sh_reports_recipient(uint64_t self, uint64_t named, uint64_t leader)
 {
-	/* If the cluster table names this node as the coordinator, it dates from when this node
-	 * was. Another node may have a newer table, so the report goes to all nodes. */
+	/* A cluster table that names this node as the coordinator is outdated if no leader is
+	 * known. Another node may have a newer table, so return 0, which sends the report to all
+	 * nodes. */
 	return leader != 0 ? leader : named != self ? named : 0;
 }
 

@@ -39,7 +39,7 @@ struct sh_seen_group {
 	uint64_t leader_at_ms; /* when a report last named that leader */
 	/* The remaining fields come only from the leader's own reports. */
 	uint64_t led_by; /* the node that reported itself as leader; 0 if it no longer leads */
-	/* When the leader last reported; initially, when the coordinator started. */
+	/* the version of the cluster's table that the leader had at led_at_ms */
 	uint64_t led_at_ms;
 	uint64_t led_version; /* version of the leader's cluster table at that report */
 	uint64_t commit, last;
@@ -69,9 +69,9 @@ RT_NODISCARD rt_err sh_reports_take(struct sh_reports *reports,
 	const Troupe__Cluster__ClusterState *state, uint64_t now_ms, uint64_t from,
 	struct rt_bytes bytes);
 
-/* Returns the node to which the node `self` should send its report, or 0 to send it to all nodes.
- * `leader` is the meta group's leader as known to `self`, or 0. `named` is the coordinator in the
- * newest table of `self`. */
+/* Returns the node to which the node `self` should send its report for the coordinator, or 0 to
+ * send it to all nodes. `leader` is the meta group's leader as known to `self`, or 0. `named` is
+ * the coordinator according to the newest table of members and placements that `self` has. */
 uint64_t sh_reports_recipient(uint64_t self, uint64_t named, uint64_t leader);
 
 /* Returns what the node last reported, or NULL if it has never reported. */

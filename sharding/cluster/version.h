@@ -28,7 +28,8 @@ void sh_version_add_json(struct pr_buffer *text);
 /* Prints the line of --version to standard output. */
 void sh_version_print(const char *program);
 
-/* Returns this program's Build. Its strings are static. */
+/* Returns the Build message, which describes this program's version to other nodes. Its strings are
+ * static. */
 Troupe__Cluster__Build sh_version_build(void);
 
 /* The sh_build_* functions treat NULL as an empty Build, which is that of a node that reports no

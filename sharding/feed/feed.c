@@ -18,7 +18,7 @@
 
 #define WAIT_MAX_MS  60000u
 #define QUIET_MS     30000u
-/* The shard thread itself reads up to this many bytes from memory. */
+/* A feed read of up to this many bytes from memory runs directly on the shard thread. */
 #define SPOT_BYTES   (32u * 1024u)
 #define SPOT_JSON    (4u * 1024u)
 #define MANY_RECORDS 512u /* with this many new records, several threads share a read */
@@ -55,9 +55,10 @@ static void feed_end(struct sh_feed_request *request)
 	ac_answer(feed->options.host, call);
 }
 
-/* Fails a read of a built-in example's events, and returns true, if a worker may have taken over
- * the example's type name and written them (example_names.h). The responses of other nodes have
- * already told this node whether its catalog is behind. */
+/* A worker may take over the type name of a built-in example (example_names.h). If that may have
+ * happened, the events that were read may be the worker's, so this fails a read that wants only the
+ * example's events, and returns true. By now, the other nodes' responses have told this node
+ * whether its copy of the catalog is out of date. */
 static bool feed_refuses_example(struct sh_feed_request *request)
 {
 	const struct ac_registry *registry = request->feed->options.host->codec.registry;

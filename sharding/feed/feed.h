@@ -35,7 +35,8 @@ struct sh_feed;
 struct sh_location;
 
 struct sh_feed_options {
-	struct ac_host *host; /* the entity host of shard thread 0 */
+	/* the state that the shards of shard thread 0 share; the feed runs on that thread */
+	struct ac_host *host;
 	uint32_t shard_count;
 	uint32_t readers; /* number of reader threads */
 	/* Arrays indexed by shard: the newest committed offset, and an offset from which all

@@ -56,7 +56,8 @@ struct sh_feed_request {
 	uint32_t *marks;
 	uint64_t *marked_at;
 	bool marked; /* the response's position is to include history marks (history.h) */
-	bool unsure; /* some shards are not local, so the position is rechecked before each read */
+	/* some shards are on other nodes, so the position is validated again before each read */
+	bool unsure;
 	/* the request is another node's read of some shards, and is never forwarded again */
 	bool part;
 	/* State for shards that are not local; NULL if there never were any. */
@@ -73,7 +74,8 @@ struct sh_feed_request {
 	/* Reading. */
 	struct sh_feed_piece *pieces;
 	uint32_t piece_count, pieces_left;
-	_Atomic uint32_t cursor; /* shards handed out so far, from first_shard on */
+	/* how many shards the reading threads have taken so far, starting at first_shard */
+	_Atomic uint32_t cursor;
 	uint32_t first_shard;
 	/* The shard thread has just done a read for this request itself, so the next read must go
 	 * to the reader threads. */
@@ -191,8 +193,8 @@ enum sh_feed_joined {
 /* Adds the events from other nodes to the page. On entry, page->more says whether this node has
  * more events. */
 enum sh_feed_joined sh_feed_join(struct sh_feed_request *request, struct ac_page *page);
-/* Starts long polls at the other nodes before the request waits. Returns the time until which it
- * should wait, or 0 if its timer is already running. */
+/* Starts long polls at the other nodes before the request waits for events. Returns the time until
+ * which the request should wait, or 0 if the request's timer is already running. */
 uint64_t sh_feed_poll_others(struct sh_feed_request *request, uint64_t now);
 void sh_feed_remote_timeout(struct sh_feed_request *request); /* called when its timer fires */
 void sh_feed_remote_stop(struct sh_feed_request *request);    /* called when the feed stops */

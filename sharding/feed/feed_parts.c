@@ -1,5 +1,6 @@
-/* feed_parts.c - sends the parts of a feed request to other nodes, keeps their pages for the same
- * reader's next request, and merges them into the response. */
+/* feed_parts.c - reads the shards of a feed request that are on other nodes; each such read is a
+ * "part". Merges the parts' pages into the response, or keeps them for the same client's next
+ * request. */
 #include "sharding/feed/feed_parts.h"
 
 #include <stdio.h>
@@ -20,7 +21,8 @@
 #define TICK_MS   1000u
 
 struct sh_feed_part {
-	struct sh_feed_part *next; /* in a list of feed->parts, by reader */
+	/* next in the same hash bucket of feed->parts, which is keyed by `reader` */
+	struct sh_feed_part *next;
 	/* The request that this part serves. NULL after that request has ended, until the same
 	 * reader's next request takes the part over. */
 	struct sh_feed_request *request;
@@ -32,8 +34,9 @@ struct sh_feed_part {
 	/* Each shard's offset before and after the read. They share an allocation with `marks`. */
 	uint64_t *from, *upto;
 	uint32_t *marks;
-	bool waits;  /* a long poll: there were no events when it began */
-	bool behind; /* when it was sent, some of its shards had more events to read */
+	bool waits; /* a long poll: there were no events when it began */
+	/* when this read was sent to the other node, some of its shards had more events to read */
+	bool behind;
 	bool answered;
 
 	/* The response, valid once `answered` is set. */
@@ -96,7 +99,8 @@ void sh_parts_begin(struct sh_feed_request *request)
 		feed_parts_list_of(request->feed, rt_hash(reader.data, reader.size));
 }
 
-/* Returns the request's first part in the list, starting at `part`, or NULL. */
+/* Walks the list from `part` on, and returns the first part (a read of the feed from one other
+ * node) that serves `request`, or NULL. */
 static struct sh_feed_part *feed_parts_own(
 	const struct sh_feed_request *request, struct sh_feed_part *part)
 {
@@ -153,7 +157,8 @@ static rt_err send_read(struct sh_feed_request *request, struct sh_feed_part *pa
 	}
 	read.position = position;
 	read.wait_ms = wait_ms;
-	/* The other half of the page is left for events from this node or from other nodes. */
+	/* Ask this peer for half a page, to leave space for events from this node or other
+	 * peers. */
 	read.max_bytes = request->sized ? request->max_bytes / 2 : 0;
 	const struct pr_call call = {.call_id = part->id,
 		.kind = TROUPE__KIND__KIND_FEED,
@@ -216,8 +221,9 @@ void sh_parts_ask(
 
 /* ---- passing parts to the reader's next request ---- */
 
-/* Keeps a part whose request has ended, for the reader's next request. Drops the part if it failed,
- * has no events, or exceeds SH_PARTS_BYTES. */
+/* Keeps a part (another node's response to a feed read) whose request has ended, for the same
+ * reader's next request. Drops the part if it failed, has no events, or would make all kept parts
+ * exceed SH_PARTS_BYTES. */
 static void feed_parts_shelve(struct sh_feed *feed, struct sh_feed_part *part)
 {
 	feed->kept_bytes += part->bytes.size;

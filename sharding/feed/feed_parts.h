@@ -50,17 +50,23 @@ static inline bool sh_bits_overlap(const uint64_t *bits, const uint64_t *others)
  * shard. */
 struct sh_feed_remote {
 	Troupe__ReadFeed *in;
-	/* Identifies the reader: its request without position, shards and timeout; malloc'd. */
+	/* Identifies the client that is reading the feed across its requests: the encoded request
+	 * without position, shards and timeout; malloc'd. */
 	struct rt_bytes reader;
-	struct sh_feed_part **parts; /* the bucket of feed->parts that holds this reader's parts */
-	uint64_t shards[SH_BITS];    /* the shards that must be read from other nodes */
-	uint64_t stay[SH_BITS];   /* the position is ahead of the local log, which will catch up */
-	uint64_t at_end[SH_BITS]; /* the position is "end", whose offset is not known yet */
-	uint64_t asked[SH_BITS];  /* already requested from another node */
+	/* the bucket of the hash table feed->parts that holds this reader's reads at other nodes */
+	struct sh_feed_part **parts;
+	uint64_t shards[SH_BITS]; /* the shards that must be read from other nodes */
+	/* The position is ahead of the local log, and the request waits for that log to catch up
+	 * instead of asking another node. */
+	uint64_t stay[SH_BITS];
+	/* the request starts at the shard's end, whose offset is not known yet */
+	uint64_t at_end[SH_BITS];
+	uint64_t asked[SH_BITS];  /* a read of the shard has already been sent to another node */
 	uint64_t clear[SH_BITS];  /* another node has told whether the shard has new events */
 	uint64_t more[SH_BITS];   /* the shard has more events */
 	uint64_t placed[SH_BITS]; /* the shard's region has been asked which node leads the shard */
-	uint64_t until_ms;        /* the request fails at this time if a shard is still not found */
+	/* the request fails at this time if, for some shard, no node that has it has been found */
+	uint64_t until_ms;
 	/* What the request's timer is running for: the timeout for parts in flight (gathering), or
 	 * the pause before the next attempt (resting). */
 	bool gathering, resting;
@@ -78,7 +84,8 @@ void sh_parts_ask(
 /* Takes over the parts (reads at other nodes) that the same reader's previous request left behind
  * when it ended. */
 void sh_parts_adopt(struct sh_feed_request *request);
-/* Returns true if a part that is not a long poll still awaits its response. */
+/* Returns true if the request still awaits the response to one of its parts (reads at other nodes),
+ * not counting long polls. */
 bool sh_parts_pending(const struct sh_feed_request *request);
 /* Returns true if a part of the request has arrived with events. */
 bool sh_parts_have_events(const struct sh_feed_request *request);

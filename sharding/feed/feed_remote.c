@@ -20,7 +20,7 @@
 #include "sharding/region/region.h"
 
 #define LATE_MS     200u /* how long local events wait for other nodes to respond */
-#define AGAIN_MS    50u  /* retry interval for a shard that was not found */
+#define AGAIN_MS    50u  /* retry interval while no node is found that holds a shard */
 /* how long a request normally retries a shard for which no node was found */
 #define PATIENCE_MS 3000u
 #define POLL_MS     5000u /* duration of one long poll at another node */
@@ -32,9 +32,9 @@ static uint64_t feed_remote_now_ms(const struct sh_feed_request *request)
 
 /* ---- shards that this node lacks ---- */
 
-/* Returns the time at which the request fails if no node has been found for one of its shards. That
- * is just before the caller's timeout if this is short, but never before the end of the request's
- * long poll. */
+/* Returns the time at which a feed request fails if no node has been found that can serve one of
+ * its shards. That is PATIENCE_MS from now, or just before the caller's deadline if that comes
+ * first, but never before the end of the request's long poll. */
 static uint64_t feed_remote_deadline(const struct sh_feed_request *request)
 {
 	uint64_t until = feed_remote_now_ms(request) + PATIENCE_MS;
@@ -137,9 +137,10 @@ static bool is_open(const struct sh_feed_request *request, uint32_t shard, bool 
 	       (!clear || sh_bits_has(remote->clear, shard)) && request->feed->routes[shard] != 0;
 }
 
-/* Sends one read (a part, feed_parts.h) to each node that has shards which were not requested yet.
- * With wait_ms, only shards known to have no events now are requested. A request from another node
- * is never passed on. Returns false if nothing was sent. */
+/* For the shards that this node lacks and has not requested yet, sends one feed read (a "part",
+ * feed_parts.h) to each node that has some of them. If wait_ms is not 0, the reads are long polls,
+ * and cover only shards known to have no new events. A request that came from another node is never
+ * passed on. Returns false if nothing was sent. */
 static bool feed_remote_ask(struct sh_feed_request *request, uint32_t wait_ms)
 {
 	struct sh_feed *feed = request->feed;
@@ -183,8 +184,8 @@ struct lookup {
 	struct sh_location places[];
 };
 
-/* Applies the result of one shard's lookup. Returns false if it has failed and freed the
- * request. */
+/* Handles the result of looking up one shard's leader. Returns false if it has ended the feed
+ * request with an error, which frees the request. */
 static bool feed_remote_take_place(struct sh_feed_request *request, const struct sh_location *place)
 {
 	struct sh_feed_remote *remote = request->remote;
@@ -224,7 +225,8 @@ static void feed_remote_inquire(struct rt_thread *thread, struct rt_post *post)
 	struct lookup *lookup = (struct lookup *)post;
 	struct rt_system *system = rt_thread_system(thread);
 	uint32_t threads = rt_system_thread_count(system);
-	if (lookup->thread == threads) { /* the lookup has returned to shard thread 0 */
+	/* the lookup has visited every shard thread, and is back on thread 0 */
+	if (lookup->thread == threads) {
 		feed_remote_inquired(lookup);
 		return;
 	}

@@ -46,9 +46,9 @@ static void served_done(struct ac_call *call)
 {
 	struct served *served = (struct served *)call;
 	const struct ac_registry *registry = served->feed->options.host->codec.registry;
-	/* The other node does not see these shards' records, which say how long the catalog was
-	 * when they were written (actors/entity/catalog_mark.h). So the response says how many
-	 * catalog entries are needed for the page's events. */
+	/* The requesting node does not see these shards' records, which say how long the catalog
+	 * was when they were written (actors/entity/catalog_mark.h). So the response's `seq` tells
+	 * that node how many catalog entries it needs for the page's events. */
 	call->out.seq = ac_catalog_is_behind(registry) ? UINT64_MAX : ac_catalog_count(registry);
 	feed_serve_answer(served->feed, served->from, &call->out);
 	ac_call_clear(call);

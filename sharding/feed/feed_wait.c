@@ -88,7 +88,7 @@ void sh_feed_wait(struct sh_feed_request *request, uint64_t now, uint64_t until)
 	 * write. */
 	uint32_t others = atomic_fetch_add_explicit(&feed->waiting, 1, memory_order_acq_rel);
 	for (uint32_t i = 0; others == 0 && i < feed->options.shard_count; i++) {
-		/* Skip commits that nobody waited for. */
+		/* No other request is waiting, so mark all commits so far as seen. */
 		feed->seen[i] = sh_feed_committed(feed, i);
 	}
 	if (sh_feed_has_new(request)) {
@@ -277,7 +277,8 @@ void sh_feed_progressed(struct sh_feed *feed)
 	 * committed offset and with the increment in sh_feed_wait. */
 	if (atomic_fetch_add_explicit(&feed->waiting, 0, memory_order_acq_rel) > 0 &&
 		!atomic_exchange_explicit(&feed->notified, true, memory_order_acq_rel)) {
-		feed->post.next = NULL; /* No other thread posts this while `notified` is true. */
+		/* No other thread uses feed->post while `notified` is true. */
+		feed->post.next = NULL;
 		rt_thread_post(feed->options.host->thread, &feed->post);
 	}
 }

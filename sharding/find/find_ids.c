@@ -1,6 +1,7 @@
 /* find_ids.c - lists the entities of a shard whose ids have a given prefix. The index is sorted by
- * type and then by id, so there is one seek for each type and scope. Records that are not indexed
- * yet are read from the log. One hit beyond the limit shows that there are more. */
+ * type and then by id, so there is one seek for each type and each TYPE/ID pattern (scope) of the
+ * search. Records that are not indexed yet are read from the log. The search collects one entity
+ * more than the limit, to tell whether more follow. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -8,7 +9,7 @@
 #include "persistence/index/ids.h"
 #include "sharding/find/find_core.h"
 
-/* Compares an entity with a hit, in the order of sh_find_compare. */
+/* Compares an entity with a search result (hit) by id and then by type, as sh_find_compare does. */
 static int ids_compare(struct rt_bytes type, struct rt_bytes id, const Troupe__Find__Hit *hit)
 {
 	int order = rt_bytes_compare(id, rt_bytes_str(hit->id));

@@ -160,8 +160,8 @@ rt_err sh_find_text(struct sh_find_job *finding, struct ps_store *store)
 	sh_words_free(scan.words);
 	found->back_to_ms = scan.oldest_ms;
 	if (found->n_hits == search->limit) {
-		/* The page is full, so older hits may have been dropped. The next step resumes just
-		 * before the last hit that is returned. */
+		/* The page is full, so older hits may have been dropped. The search goes backwards,
+		 * so its next step resumes at the offset below the last hit that is returned. */
 		found->left = finding->hits[found->n_hits - 1]->offset - 1;
 		found->back_to_ms = UINT64_MAX;
 		for (size_t i = 0; i < found->n_hits; i++) {

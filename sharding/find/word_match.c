@@ -35,7 +35,7 @@ struct word {
  * bytes. */
 struct kind {
 	uint64_t hash;
-	uint32_t named; /* the words that occur in the event's name */
+	uint32_t named; /* one bit for each search word that occurs in the event's name */
 	/* Bits of the search words that may occur in the event's JSON although they do not occur in
 	 * its stored bytes. */
 	uint32_t hidden;
@@ -104,7 +104,8 @@ static struct rt_bytes words_fold(struct rt_bytes text, uint8_t *out)
 	return rt_bytes_of(out, text.size);
 }
 
-/* Returns the wanted words that occur in the text. *out_at becomes the offset of one match. */
+/* Returns which of the search words in `wanted` occur in the text. In `wanted` and in the result,
+ * bit i stands for words->at[i]. *out_at becomes the byte offset of one match. */
 static uint32_t words_in(
 	struct sh_words *words, uint32_t wanted, struct rt_bytes text, size_t *out_at)
 {
@@ -254,7 +255,8 @@ static uint32_t words_hidden_by_field(struct sh_words *words, const ProtobufCFie
 		return hidden;
 	case PROTOBUF_C_TYPE_MESSAGE:
 		return 0;
-	/* An integer field that is not stored still appears in the JSON, with its default. */
+	/* An integer field that is absent from the stored bytes still appears in the JSON, with its
+	 * default value. */
 	default:
 		return field->default_value != NULL ? words->numbers
 						    : words_in_name(words, rt_bytes_str("0"));

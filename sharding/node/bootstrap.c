@@ -26,7 +26,7 @@ static bool bootstrap_stopped(const struct sh_node *node)
 	return options->cluster.stopped != NULL && options->cluster.stopped(options->arg);
 }
 
-/* Closes admission, so that callers are told why the node waits. */
+/* Makes the node reject all calls with the reason `why`, so that callers learn why it waits. */
 static void bootstrap_wait(struct sh_node *node, const char *why, bool stranded)
 {
 	atomic_store(&node->admission.stranded, stranded);
@@ -43,9 +43,10 @@ static bool bootstrap_knows_port(const struct sh_node *node)
 	       (cluster->listen != NULL && strcmp(cluster->listen, node->membership.listens) == 0);
 }
 
-/* Returns the socket for the lost-data probe, or -1 on a node that requires TLS. Such a node cannot
- * authenticate callers yet, so it ignores them. A second cluster would still be noticed, because it
- * knows none of the first cluster's tokens. */
+/* Returns the socket on which a new node listens for a cluster that dials it as a member, which
+ * would show that the node has lost its data. Returns -1 on a node that requires TLS: such a node
+ * cannot authenticate callers yet, so it ignores them. If it then founds a second cluster, that
+ * would still be noticed, because the second cluster knows none of the first one's tokens. */
 static int bootstrap_probe_socket(const struct sh_node *node)
 {
 	const struct sh_node_keys *keys = &node->options.keys;

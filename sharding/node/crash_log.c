@@ -33,12 +33,14 @@ static struct {
 	_Atomic bool stopping, unsaved;
 
 	uint8_t own[AC_CRASH_BYTES]; /* The encoded description of this process's own crash. */
-	_Atomic bool dying;          /* true once `own` is filled in */
+	/* true once this process has crashed and `own` describes the crash */
+	_Atomic bool dying;
 	/* How many nodes were sent this process's crash note, and how many have sent it back. */
 	_Atomic uint32_t told, receipts;
 } crash_log;
 
-/* Writes notes at the file offset `at`. The function is async-signal-safe. */
+/* Writes encoded descriptions of crashes (notes) to the crash log's file at the offset `at`. The
+ * function is async-signal-safe. */
 static bool crash_log_write(struct rt_bytes notes, off_t at, int flags)
 {
 	int fd = open(crash_log.path, O_WRONLY | O_CREAT | O_CLOEXEC | flags, 0600);
@@ -56,8 +58,8 @@ static void crash_log_save(struct rt_bytes list)
 	}
 }
 
-/* Runs in the signal handler. The write is not synced, because the kernel's cache outlives the
- * process, and the next start syncs the note. */
+/* Writes the crash to the crash log's file, from the signal handler. The write is not synced,
+ * because the kernel's cache outlives the process, and the next start syncs it. */
 static void crash_log_record(struct ac_crash *crash)
 {
 	crash->instance = crash_log.instance;
@@ -132,7 +134,8 @@ void sh_crash_log_open(const char *dir, uint64_t instance)
 	}
 	size_t size = fread(notes, 1, sizeof(notes), file);
 	(void)fclose(file);
-	/* Save the list at once, because the next crash overwrites the previous crash's note. */
+	/* Save the merged list of crashes at once: the next crash overwrites the place in the file
+	 * where the previous crash was recorded. */
 	if (ac_crashes_merge(rt_bytes_of(notes, size))) {
 		crash_log_save(rt_bytes_of(notes, ac_crashes_encode(notes)));
 	}

@@ -1,5 +1,5 @@
-/* join.c - sends Join, or the CLUSTER call "enter", to a running cluster, and retries until it is
- * admitted or refused. */
+/* join.c - asks a running cluster to admit this node, with the command Join or, for an invited
+ * node, the CLUSTER call "enter". Retries until the node is admitted or refused. */
 #include "sharding/node/join.h"
 
 #include <stdlib.h>

@@ -11,7 +11,8 @@
 #include "runtime/base/clock.h"
 #include "sharding/transport/transport.h"
 
-#define HELLO_MS 200u /* read timeout; a peer sends its hello right after connecting */
+/* read timeout; a peer sends its hello, the first handshake message, right after connecting */
+#define HELLO_MS 200u
 #define NEAR_MS  (2u * SH_RETRY_MS * SH_RETRY_TIMES)
 /* How long to listen for peers if this node's address is not local. This machine may have been
  * down, so a peer's earlier attempt to connect may first have to time out. */

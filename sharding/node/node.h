@@ -156,8 +156,9 @@ struct rt_bytes sh_node_route(const struct sh_node *node, const struct ac_call *
  * Only one thread at a time may call it. */
 bool sh_node_wait_ready(struct sh_node *node, uint32_t timeout_ms);
 /* Rediscovers the other nodes, whose addresses may all have changed while this node was stopped, by
- * asking the URLs of `join` who is there. Call it about once a second, on the thread that called
- * sh_node_start, until it returns true: a cluster table has arrived, or there is no node to ask. */
+ * asking each --join URL which node it is. Call it about once a second, on the thread that called
+ * sh_node_start, until it returns true: the coordinator's table of members has arrived, or there is
+ * no node to ask. */
 bool sh_node_find_peers(struct sh_node *node);
 
 enum sh_identity_step {

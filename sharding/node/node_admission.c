@@ -1,6 +1,6 @@
 /* node_admission.c - queues or rejects calls while the node is not serving, because it is opening
- * its store, waiting for a cluster, or waiting for an operator's decision. Also serves the call
- * "presence", and the check for readiness. */
+ * its store, waiting for a cluster, or waiting for an operator's decision. Also serves the
+ * readiness check, and the call "presence", which asks who this node is. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

@@ -136,7 +136,8 @@ static bool check_entity_call(struct sh_node *node, struct ac_call *call)
 	return !ac_blame_refuses(call);
 }
 
-/* Returns false if the call cannot be completed on the submitting thread. */
+/* Handles a call that needs no shard thread, such as a ping, on the submitting thread. Returns
+ * false for any other call. */
 static bool answer_at_once(struct sh_node *node, struct ac_call *call)
 {
 	if (call->in.kind == TROUPE__KIND__KIND_TYPES &&

@@ -40,7 +40,7 @@ struct sh_fanout {
 /* Sends `in` to each shard, with the shard's number as its id. Takes ownership of in.payload. */
 void sh_fanout_send(
 	struct sh_fanout *fanout, struct sh_node *node, struct pr_call in, uint64_t deadline_ms);
-/* Frees the payload, the responses and the parts' replies. */
+/* Frees the payload, and each shard's response and unpacked reply. */
 void sh_fanout_done(struct sh_fanout *fanout);
 
 #endif

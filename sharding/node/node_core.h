@@ -24,7 +24,7 @@
 enum sh_admission_state {
 	SH_ADMISSION_OPEN,
 	SH_ADMISSION_QUEUE, /* calls are queued until the node serves */
-	SH_ADMISSION_CLOSED /* calls are rejected with the reason */
+	SH_ADMISSION_CLOSED /* calls are rejected with the reason in sh_admission.why */
 };
 
 /* Decides whether submitted calls are served, queued or rejected. Changed under the node's
@@ -43,7 +43,7 @@ struct sh_membership {
 	struct sh_peers *peers; /* NULL for a standalone node */
 	/* The listener for other nodes; negative if there is none, or the transport owns it. */
 	int socket;
-	char listens[256]; /* the URL of that socket */
+	char listens[256]; /* the URL at which `socket` listens */
 	char name[SH_CLUSTER_NAME_MAX + 1];
 	/* While this node has no data: the key of the node that will found the cluster. Guarded by
 	 * the node's mutex. */
@@ -52,8 +52,10 @@ struct sh_membership {
 	Troupe__Cluster__Build build;
 	/* the coordinator's table of members and placements has arrived since the start */
 	_Atomic bool heard;
-	struct sh_presences *seeking; /* asks for the other nodes' current addresses */
-	uint32_t rounds;              /* how often `seeking` has polled the --join URLs */
+	/* the probes that ask the --join URLs for the other nodes' current addresses */
+	struct sh_presences *seeking;
+	/* how many times `seeking` has asked the nodes at the --join URLs */
+	uint32_t rounds;
 	/* The warning that a --join URL belongs to another cluster has been logged. */
 	bool foreign_said;
 	bool is_join_settled;  /* the --join URLs lead to this node's cluster, or once did */
@@ -62,11 +64,11 @@ struct sh_membership {
 
 #define SH_REJECTION_TEXT 1024u
 
-/* The node's catalog state, on the thread that owns the meta group. Its address is the `owner` of
- * the calls that may write the catalog. */
+/* The node's state for keeping the catalog, used on the thread that owns the meta group. Calls that
+ * may write the catalog are recognized by having this struct's address as their `owner`. */
 struct sh_catalog {
 	struct rt_timer timer;
-	uint64_t committed; /* the meta group's committed offset at the last read */
+	uint64_t committed; /* the meta group's committed offset when the catalog was last read */
 	uint32_t ticks;
 	/* For each aggregate type that runs in workers: for how many ticks its shown release (the
 	 * one that clients see) has had no worker, while another release of the type has had
@@ -122,7 +124,8 @@ struct sh_node {
 	uint64_t copied_ms; /* time of the last start from a copied directory, or 0 (copy_mark.h) */
 
 	uv_mutex_t mutex;
-	/* Signalled when a step ends on a shard thread, or the last call drains. */
+	/* Signalled when a shard thread has finished its work for sh_node_on_threads, or when the
+	 * last call in flight completes during a drain. */
 	uv_cond_t changed;
 	uint32_t regions_busy;       /* shard threads that have not finished the current step */
 	_Atomic uint64_t calls;      /* calls in flight */
@@ -151,8 +154,8 @@ uint64_t sh_node_random(void);
  * in the order of sending, and the check compares each command with the one that was stored earlier
  * under its number. */
 void sh_node_return(struct ac_call *call);
-/* Resumes the command of a process manager that numbers its commands by position, once it has been
- * compared with the command recorded for that number (positional.h). */
+/* Resumes a command from a process manager that numbers its commands in the order of sending, once
+ * positional.h has compared it with the command that was stored earlier under the same number. */
 void sh_node_take_checked(void *node, struct ac_call *call);
 
 /* ---- services/catalog.c ---- */
@@ -175,7 +178,8 @@ void sh_catalog_retire(void *node, const struct ac_type *type, uint32_t count);
 void sh_catalog_start(struct sh_node *node, struct sh_region *region);
 
 /* ---- services/releases.c ---- */
-/* Refreshes the catalog, and responds to an admitted call about types or releases. */
+/* Refreshes the catalog, and responds to a call about types or releases that has passed
+ * admission. */
 void sh_node_answer_catalog(struct sh_node *node, struct ac_call *call);
 
 /* ---- node_admission.c ---- */
@@ -210,7 +214,8 @@ RT_NODISCARD rt_err sh_node_open_peers(struct sh_node *node, struct rt_errinfo *
 /* Waits briefly for the nodes at the --join URLs to identify themselves. Returns RT_E_INVAL, with
  * the fix in info, if they belong to a different cluster than the data directory. */
 RT_NODISCARD rt_err sh_node_check_join(struct sh_node *node, struct rt_errinfo *info);
-/* Applies the state of a newer cluster table; implements `table` of struct sh_region_options. */
+/* Applies a newer cluster state that the coordinator has sent; implements `table` of struct
+ * sh_region_options. */
 void sh_node_take_table(void *node, const Troupe__Cluster__ClusterState *state);
 /* Accepts connections from the nodes that `state` lists as members, and dials them; implements
  * `members` of struct sh_region_options. */

@@ -30,7 +30,7 @@ struct invite {
 	struct rt_bytes payload; /* payload of the current step; malloc'd */
 };
 
-/* Completes the call, whose response is set, and frees the invitation. */
+/* Completes invite->call, whose response must already be set, and frees `invite`. */
 static void invite_end(struct invite *invite)
 {
 	struct sh_node *node = invite->node;
@@ -142,8 +142,9 @@ static bool invite_is_member(
 	return false;
 }
 
-/* Continues once the cluster's state has been read. The invited node trusts only members whose TLS
- * identity it is told, so the state must already have this node's identity. */
+/* Continues admitting an invited node once the cluster's state has been read. That node will trust
+ * only the members whose identity keys it is given, so the state must already have this node's
+ * key. */
 static void invite_looked(struct ac_call *step)
 {
 	struct invite *invite = (struct invite *)step;

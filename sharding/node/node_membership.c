@@ -23,7 +23,7 @@
 #include "sharding/shard.h"
 #include "sharding/transport/socket.h"
 
-/* how long a cluster counts as just founded */
+/* for how long after its start the founding node treats its cluster as just founded */
 #define FRESH_NS         (600u * UINT64_C(1000000000))
 #define ROUNDS           3u   /* minimum number of polling rounds in sh_node_find_peers */
 #define ROUNDS_UNSETTLED 30u  /* replaces ROUNDS while --join may name another cluster */
@@ -352,7 +352,8 @@ static bool membership_is_recovered(const struct sh_node *node)
 /* Counts the --join URLs that have not responded, and those that belong to another cluster. */
 struct join_census {
 	uint32_t silent, foreign;
-	char why[1024]; /* the error message, if foreign > 0 */
+	/* the error message about a URL that belongs to another cluster; set if foreign > 0 */
+	char why[1024];
 };
 
 /* Evaluates the responses from the --join URLs. Another cluster there does not always mean that the

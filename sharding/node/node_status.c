@@ -30,7 +30,8 @@ struct status_walk {
 	uint32_t next;              /* index of the next shard thread to visit */
 };
 
-/* Returns the number of replicas that have a sweep to apply, or files to purge. */
+/* Returns the number of this node's replicas that have not applied their newest sweep, or whose
+ * files still hold data that a sweep has removed. */
 static uint32_t status_count_sweeping(const struct sh_node *node)
 {
 	uint32_t count = 0;
@@ -163,7 +164,7 @@ static void status_add_old_name(struct status_walk *walk)
 	if (walk->call == NULL || rt_bytes_is(walk->call->in.name, PR_FIELD(threads))) {
 		return;
 	}
-	/* A copy, because appending may move the text. */
+	/* Copy the list first, because appending to walk->text may reallocate that buffer. */
 	struct pr_buffer list = {0};
 	pr_buffer_add(
 		&list, walk->text.data + walk->threads_at, walk->text.size - walk->threads_at);

@@ -41,9 +41,9 @@ static void on_intake(uv_poll_t *poll, int status, int events)
 	sh_transport_take(peers->transport);
 }
 
-/* Lets a sole shard thread read the peers' sockets itself. With several threads none does: most
- * frames would have to change threads anyway, and would wait whenever the reading thread is
- * busy. */
+/* If the node has only one shard thread, lets that thread read the peers' sockets itself. With
+ * several shard threads, reading is left to the transport: most frames would have to be passed to
+ * another thread anyway, and would wait whenever the reading shard thread is busy. */
 static void peers_borrow(struct sh_peers *peers)
 {
 	if (rt_system_thread_count(peers->node->system) > 1) {
@@ -255,8 +255,8 @@ static bool peers_take_node(
 		snprintf(known->url, sizeof(known->url), "%s", member->peer);
 	}
 	/* A node that was downgraded just before the cluster's upgrade may still be connected, so
-	 * disconnect it. It is redialled at the next table, or once it connects with a newer
-	 * version. */
+	 * disconnect it. It is redialled when the next cluster table arrives, or once it connects
+	 * with a newer version. */
 	bool hang_up = known->left || (known->up && known->feature_level < peers->feature_level);
 	known->hung_up = hang_up;
 	snprintf(url, SH_PEERS_TEXT_MAX, "%s", hang_up ? "" : known->url);

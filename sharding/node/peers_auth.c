@@ -8,11 +8,14 @@
 #include "sharding/transport/handshake.h"
 
 #define REFUSED_FOR_MS 10000u /* report it when all peers have refused this node this long */
-#define CLONE_FOR_MS   1000u  /* report a clone when this node's id stays in use this long */
+/* report a duplicate of this node once peers have said for this long that its id is already
+ * running */
+#define CLONE_FOR_MS   1000u
 #define LEFT_WORDS     "has left the cluster"
 
-/* Returns true if the TLS identity that a peer proved matches the member's. A lenient node accepts
- * a peer without an identity, but never a peer with a different identity. */
+/* Returns true if the TLS identity that a peer proved matches the one recorded for that member. If
+ * either identity is missing, the peer passes only if this node has no TLS or is lenient (also
+ * accepts plaintext). A peer with a different identity never passes. */
 static bool peers_is_it(
 	const struct sh_peers *peers, const struct sh_known_peer *known, const char *identity)
 {

@@ -15,7 +15,8 @@ struct sh_known_peer {
 	char key[SH_ID_CHARS + 1];
 	char identity[RT_IDENTITY_CHARS + 1]; /* TLS identity; empty if none is recorded */
 	char url[SH_PEERS_TEXT_MAX];          /* the URL that this node dials */
-	char told[SH_PEERS_TEXT_MAX];         /* the URL in the newest cluster table */
+	/* the peer's URL according to the newest cluster table */
+	char told[SH_PEERS_TEXT_MAX];
 	/* the peer's version in the newest cluster table; may be empty */
 	char version[SH_BUILD_TEXT_MAX + 1];
 	uint32_t feature_level; /* from the last handshake, if `greeted` */
@@ -43,7 +44,8 @@ struct sh_peers {
 	/* when peers began to refuse this node's connections; 0 if none has, or a peer has
 	 * connected since */
 	uint64_t refused_since_ms;
-	uint64_t clone_since_ms; /* when a peer first said that this node is already running */
+	/* when a peer first reported that another process is running as this node */
+	uint64_t clone_since_ms;
 	bool refused_said, was_connected;
 	uint32_t feature_level; /* the cluster's feature level; it never decreases */
 	char needed_version[SH_BUILD_TEXT_MAX + 1];

@@ -18,8 +18,10 @@
 #define SH_PRESENCE_URL  256u
 
 enum sh_presence_kind {
-	SH_PRESENCE_NONE,   /* the node has not responded; `why` gives the reason */
-	SH_PRESENCE_NEW,    /* the node has no data yet; key and founder are set */
+	SH_PRESENCE_NONE, /* the node has not responded; `why` gives the reason */
+	/* the node has no data yet; `key` is its random id, and `founder` that of the node that is
+	 * to create the cluster */
+	SH_PRESENCE_NEW,
 	SH_PRESENCE_JOINED, /* the node is a cluster member; cluster, node and peer are set */
 	SH_PRESENCE_OLD     /* the node is a cluster member, but its release predates this call */
 };
@@ -38,11 +40,12 @@ struct sh_presences;
 RT_NODISCARD rt_err sh_presences_open(
 	const char *urls, const char *ca, struct sh_presences **out, struct rt_errinfo *info);
 void sh_presences_close(struct sh_presences *presences); /* NULL is a no-op */
-/* Sends the call to every node that has no earlier call in flight. Does not wait for the
+/* Sends the call "presence" to every node that has no earlier one in flight. Does not wait for the
  * responses. */
 void sh_presences_ask(struct sh_presences *presences);
 uint32_t sh_presences_count(const struct sh_presences *presences);
-/* Copies the latest response of the node at this index to *out, and returns that node's URL. */
+/* Copies to *out what the node at this index in the list of URLs last said about itself, and
+ * returns that node's URL. */
 const char *sh_presences_get(
 	struct sh_presences *presences, uint32_t index, struct sh_presence *out);
 

@@ -12,7 +12,8 @@
 #include "runtime/base/bytes.h"
 #include "sharding/cluster/cluster.h"
 
-/* A zeroed struct has no routes. */
+/* The addresses (Route messages) that tell clients how to reach each node. A zeroed struct has
+ * none. */
 struct sh_routes {
 	_Atomic(struct sh_route *) newest;
 };

@@ -97,7 +97,8 @@ rt_err sh_raft_init(struct sh_raft *raft, const struct sh_raft_settings *setting
 	raft->vote = restore->vote;
 	raft->vote_floor = restore->vote_floor;
 	if (restore->floor_term > raft->term) {
-		/* An install may bring entries of a term this node never took part in. */
+		/* An install (a copy of the shard fetched from a peer) may bring entries of a term
+		 * that this node never took part in. */
 		raft->term = restore->floor_term;
 		raft->vote = 0;
 	}
@@ -133,7 +134,8 @@ rt_err sh_raft_start(struct sh_raft *raft, uint64_t now)
 	raft->stored = raft->last;
 	raft->verified = raft->commit;
 	raft->contact = raft->now;
-	/* Before the restart, this node may have granted a leader a read lease [D 6.4.1]. */
+	/* Before the restart, this node may have granted a leader a read lease, so act as if it had
+	 * just heard from a leader (Ongaro's thesis, 6.4.1). */
 	raft->had_contact = raft->term > 0;
 	sh_core_reset_election(raft);
 	/* A sole voter campaigns at once only if that membership is committed. Until then the

@@ -95,7 +95,8 @@ struct sh_raft_message {
 	/* Number of the heartbeat round that confirms leadership; a result echoes the newest round
 	 * that its sender has seen. */
 	uint64_t round;
-	/* The sender's clock, in ms, when that round began; a result echoes it too. */
+	/* The leader's clock, in ms, when the heartbeat round `round` began; a result echoes it
+	 * too. */
 	uint64_t stamp;
 };
 
@@ -222,10 +223,11 @@ struct sh_raft_peer { /* The leader's view of one member's replication progress.
 	uint8_t state;
 	bool probing; /* in state PROBE: a probe is in flight */
 	bool offered; /* an APPEND for this peer waits in the output queue */
-	/* Sending is paused until sh_raft_resume: the peer's next records are not in memory. */
+	/* The peer's last response said that it is not ready to lead (sh_raft_set_behind). */
 	bool held;
 	bool behind; /* the peer's last response had SH_FLAG_BEHIND (sh_raft_set_behind) */
-	/* The peer's last response had SH_FLAG_LISTENS (sh_raft_set_listens). */
+	/* The peer's last response asked for prompt notice of commits, because a feed reader there
+	 * waits for them (sh_raft_set_listens). */
 	bool listens;
 	uint64_t commit_sent; /* the newest commit index that was sent to the peer */
 	/* For a peer with amnesia: `nonce` identifies the peer's current start, and `fence` is the
@@ -427,8 +429,8 @@ RT_NODISCARD rt_err sh_raft_read_begin(
 /* Polls a read begun by sh_raft_read_begin. Returns RT_OK if a quorum has confirmed its round,
  * RT_E_AGAIN if not yet, and RT_E_FENCED if leadership was lost. */
 RT_NODISCARD rt_err sh_raft_read_ok(const struct sh_raft *raft, const struct sh_raft_read *read);
-/* Returns true if the leader holds a read lease: a quorum confirmed a round that began less than
- * half an election timeout ago. Reads then need no round of their own. */
+/* Returns true if the leader holds a read lease: a quorum confirmed a heartbeat round that began
+ * less than half an election timeout ago. Reads then need no heartbeat round of their own. */
 bool sh_raft_has_lease(const struct sh_raft *raft, uint64_t now);
 
 /* ---- accessors ---- */

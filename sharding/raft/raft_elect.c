@@ -14,7 +14,9 @@
 #include "runtime/base/random.h"
 #include "sharding/raft/raft_core.h"
 
-#define BLOCKED_ELECTIONS 8u /* election timeouts without a leader before a learner may campaign */
+/* A learner may campaign if its log is newer than that of a voter who asks for its vote, and it has
+ * heard from no leader for this many election timeouts. */
+#define BLOCKED_ELECTIONS 8u
 
 static bool may_become(enum sh_role from, enum sh_role to)
 {

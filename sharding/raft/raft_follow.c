@@ -32,10 +32,11 @@ static uint64_t follower_nonce(const struct sh_raft *raft)
 	return raft->settings.seed >> 2 | 1;
 }
 
-/* A member that has lost data (amnesia) may have voted in a newer term, so it neither acknowledges
- * entries nor confirms heartbeats. Returns true once the others have committed an entry newer than
- * the loss (the fence); the member then votes only for logs that have that entry. No election or
- * commit that relied on the forgotten state can succeed after that. */
+/* Handles a leader's message at a member that has lost data (amnesia). Such a member may have voted
+ * in a newer term, so it neither acknowledges entries nor confirms heartbeats. Returns true once
+ * the others have committed an entry newer than the loss (the fence); the member then votes only
+ * for logs that have that entry. After that, no election or commit that relied on the lost state
+ * can succeed. */
 static bool follower_is_fenced(struct sh_raft *raft, const struct sh_raft_message *m)
 {
 	if (m->hint != follower_nonce(raft)) {
@@ -146,8 +147,8 @@ void sh_core_on_append(
 		return;
 	}
 	if (raft->install.running) {
-		/* An install can fetch from any committed log, so switch to the current leader,
-		 * which is known to respond. */
+		/* An install (a fetch of the whole shard) can read from any node's committed log,
+		 * so switch its source to the current leader, which is known to respond. */
 		if (raft->install.source != m->from) {
 			fetch_from(raft, m);
 		}
@@ -156,7 +157,8 @@ void sh_core_on_append(
 	}
 	uint32_t skip = 0;
 	enum sh_core_fit fit = sh_core_fits(raft, m, entries, &skip);
-	RT_ASSERT(fit != SH_CORE_UNDOES); /* sh_raft_recv has ruled this out. */
+	/* sh_raft_recv has rejected appends that would replace a committed entry. */
+	RT_ASSERT(fit != SH_CORE_UNDOES);
 	if (fit == SH_CORE_MISMATCH) {
 		follower_reject(raft, m);
 		return;

@@ -1,5 +1,5 @@
-/* raft_log.c - the Raft core's view of the log: runs of equal terms, membership sets, the floor and
- * the commit index. It holds no records. */
+/* raft_log.c - what the Raft core knows about the log: where each term and each membership begins,
+ * the index up to which it is compacted (the floor), and the commit index. It holds no records. */
 #include <stdlib.h>
 #include <string.h>
 

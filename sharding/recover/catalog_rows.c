@@ -10,8 +10,8 @@
 
 #define PID AC_CATALOG_TYPE "|" AC_CATALOG_ID
 
-/* A row's key is this prefix with its NUL, then the sequence number as a u64. Rows after an empty
- * row belong to an abandoned history. */
+/* A row's key is this prefix with its NUL, then the catalog entry's sequence number as a u64. A row
+ * with an empty value ends the catalog: any later rows are left over from a discarded history. */
 static const char prefix[] = "catalog";
 
 static bool catalog_rows_take(void *arg, struct rt_bytes key, struct rt_bytes value)
@@ -64,8 +64,9 @@ void sh_catalog_rows_save(struct sh_region *region, const struct ac_registry *re
 	ac_catalog_save(registry, catalog_rows_keep, region);
 }
 
-/* Applies a catalog entry from the meta group's log. Stops at a record that differs from the node's
- * stored copy of that entry: it was never committed, nor were the records after it. */
+/* Adds the catalog entry in a record of the meta group's log to this node's catalog. Returns false,
+ * to stop reading, if the node has stored a different entry with that number: the record was then
+ * never committed, nor were the records after it. */
 static bool catalog_rows_take_record(void *arg, uint64_t offset, struct rt_bytes bytes)
 {
 	struct ps_record record;
@@ -97,9 +98,10 @@ static void catalog_rows_add_record(void *arg, uint64_t seq, struct rt_bytes ent
 	}
 }
 
-/* The prefix of the rows in which shards store the catalog length that their records need
- * (actors/entity/catalog_mark.c). The key has three more bytes if the record is a fence, which
- * stops a built-in example from writing (example_names.h). */
+/* The key prefix of the metadata rows in which a shard stores how many catalog entries a node must
+ * know to read its records (actors/entity/catalog_mark.c). The key has three more bytes if the
+ * number comes from a fence record, which stops a built-in example from writing because a worker is
+ * taking over its type name (example_names.h). */
 static const char mark_prefix[] = "catalog-mark";
 
 struct catalog_marks {

@@ -24,7 +24,8 @@
 #include "sharding/replica/replica.h"
 #include "sharding/replica/restart_mark.h"
 
-/* One group's log, and the rows that make this node its only member. */
+/* One Raft group during a recovery: where its log ends, and the rows to write so that this node
+ * becomes its only member. */
 struct group {
 	struct ps_store *store;
 	uint32_t number;
@@ -162,7 +163,8 @@ static rt_err recover_check_features(struct recovery *recovery, struct rt_errinf
 	return mismatch[0] == '\0' ? RT_OK : rt_errinfo_set(info, RT_E_VERSION, "%s", mismatch);
 }
 
-/* Lists the partly lost transactions. There are none if this node was every shard's only voter. */
+/* Lists the transactions of which some parts survive on this node and others are lost. There are
+ * none if this node was every shard's only voter. */
 static rt_err recover_find_torn(
 	const struct recovery *recovery, struct sh_torn *out, struct rt_errinfo *info)
 {
@@ -185,8 +187,9 @@ static void recover_put_row(struct recovery *recovery, const struct ps_log_row *
 	recovery->rows[recovery->row_count++] = *row;
 }
 
-/* Empties the log. The meta group's new log gets only the entities that stored_state.h lists as
- * kept, because the old nodes and placements no longer apply. */
+/* Empties the group's log. The meta group's new log gets only the entities that stored_state.h
+ * lists as surviving a recovery, because the old cluster's nodes and shard placements no longer
+ * apply. */
 static void recover_begin_anew(struct recovery *recovery, struct group *group)
 {
 	recover_put_row(recovery,
@@ -305,8 +308,8 @@ static rt_err keep_positions(struct recovery *recovery, struct rt_errinfo *info)
 	for (uint32_t i = 0; i < positions->count; i++) {
 		sh_positions_record(positions, i, kept);
 	}
-	/* The batch has one row for each group, the meta group's kept records and new membership,
-	 * and the records that repair runs. */
+	/* The batch has one row for each group, the meta group's records that survive the recovery,
+	 * its new membership, and the records that correct the stored runs of sagas. */
 	size_t rows = (size_t)recovery->group_count + kept->records.count + 1 +
 		      recovery->runs.record_count;
 	recovery->rows = RT_MUST(calloc(rows, sizeof(*recovery->rows)));

@@ -44,7 +44,9 @@ struct ps_pid_table;
 struct sh_restored {
 	bool (*is_erased)(void *arg, struct rt_bytes pid); /* see recover_runs.h */
 	void *arg;
-	const struct rt_byte_list *rows; /* for each shard, timer rows to append to its log */
+	/* for each shard, the changes that suspend restored timers and effects, to append to its
+	 * log */
+	const struct rt_byte_list *rows;
 	/* The meta group's log in a later backup, from which the tokens, the audit log and the
 	 * erasure receipts are taken. later.read is NULL if there is no such backup. */
 	struct sh_meta_source later;

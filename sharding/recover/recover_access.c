@@ -1,4 +1,5 @@
-/* recover_access.c - copies the events of the preserved entities into the meta group's new log. */
+/* recover_access.c - copies the events of the tokens, the audit log and the erasures into the meta
+ * group's new log. */
 #include "sharding/recover/recover_access.h"
 
 #include "actors/access/access.h"

@@ -73,8 +73,9 @@ static void take_fork_point(struct sh_manager_position *position, struct rt_byte
 	}
 }
 
-/* Adds the process managers in the consumer registry. A manager that uses runs may have left no
- * checkpoint and no run in the surviving logs, although commands that it sent survive. */
+/* Adds the process managers that the consumer registry lists to the positions in `arg`. A process
+ * manager that uses runs may have left no checkpoint and no run in the surviving logs, although
+ * commands that it sent survive. */
 static bool positions_take_registry(void *arg, uint64_t offset, struct rt_bytes bytes)
 {
 	struct sh_positions *positions = arg;

@@ -39,14 +39,18 @@ struct sh_manager_position {
 	/* the checkpoint as it was at the time to which the manager is rewound */
 	uint64_t *sure;
 	struct rt_byte_list skips;
-	Troupe__Consumer__Finished **finished; /* by shard; NULL where there is no row */
+	/* By shard: the row that lists the events finished beyond the checkpoint, or NULL. */
+	Troupe__Consumer__Finished **finished;
 	Troupe__Process__Parted **forks;
 	uint32_t fork_count, fork_cap;
-	bool has_earlier; /* a record has already been applied to `sure` */
+	/* True once a record of the meta group's log has been replayed into the checkpoint
+	 * `sure`. */
+	bool has_earlier;
 	/* True if the process manager is registered, and has never run without the feature `runs`,
 	 * nor in a worker that reads the feed itself. */
 	bool is_fresh;
-	bool has_progress; /* the manager has a checkpoint in its entity or in a shard */
+	/* the process manager has a checkpoint, in the entity process/NAME or in a shard's rows */
+	bool has_progress;
 };
 
 struct sh_positions {
@@ -57,7 +61,7 @@ struct sh_positions {
 	uint64_t window;
 	struct sh_manager_position *at; /* out: one position for each process manager */
 	uint32_t count, cap, shard_count;
-	bool has_log; /* out: the node has the meta group's log */
+	bool has_log; /* out: this node's store holds a replica of the meta group's log */
 };
 
 /* Reads the meta group's log, and computes the position at which each process manager resumes. */

@@ -22,7 +22,8 @@ struct repair {
 	struct rt_errinfo *info;
 };
 
-/* A run's last stored head and operations, read back from the log. */
+/* The last stored state of a process manager's run, read back from the log: its main row (Head) and
+ * its operations. */
 struct journal {
 	struct sh_census_run *run;
 	struct ac_process_step trigger;
@@ -112,8 +113,9 @@ static void journal_set_names(
 	(void)rt_bytes_put(rt_bytes_put(journal->text, process), entity);
 }
 
-/* Sets *out to the run's Head or Op (run_rows.proto) that is stored at `ticket`, which is a
- * record's offset and a row's index in that record (ps_ticket). */
+/* Reads a run's main row (Head) or one of its operation rows (Op; both in run_rows.proto) into
+ * *out. `ticket` locates the row: it combines a record's offset and the row's index in that record
+ * (ps_ticket). */
 static rt_err journal_read_row(
 	struct repair *repair, struct journal *journal, uint64_t ticket, void **out)
 {
@@ -205,8 +207,8 @@ static rt_err journal_begin(struct repair *repair, struct journal *journal)
 		head->event = RT_MUST(strndup(rt_bytes_chars(event.manifest), event.manifest.size));
 		head->time_ms = record.time_ms;
 		head->history = journal->run->history;
-		/* The run waits for its entity's earlier runs, which may have lost their rows
-		 * too. */
+		/* `redo` makes the run wait for its entity's earlier runs, which may have lost
+		 * their rows too. */
 		head->redo = true;
 		journal_set_names(journal,
 			sh_positions_name(
@@ -241,9 +243,10 @@ static void journal_reopen(struct journal *journal)
 	journal->is_changed = true;
 }
 
-/* Returns true if the operation's command or awaited event may be lost. A finished run does not
- * store the outcomes of its last operations. For those, it is only known whether some record of the
- * run's shard depends on a lost record in the target's shard. */
+/* Returns true if the recovery may have lost the record of the operation's command, or of the event
+ * that it waited for. A finished run does not store the outcomes of its last operations, so their
+ * offsets are unknown. They count as lost if some record of the run's shard depends on a lost
+ * record in the target entity's shard. */
 static bool journal_has_lost(
 	const struct repair *repair, const struct journal *journal, const Troupe__Rows__Op *op)
 {
@@ -393,8 +396,8 @@ static rt_err repair_one_run(struct repair *repair, struct sh_census_run *run)
 
 /* ---- surviving commands whose operations are lost ---- */
 
-/* Returns the process manager that sent this command, or NULL if it or the trigger event is
- * lost. */
+/* Returns the position of the process manager that sent the command with this id. Returns NULL if
+ * that process manager, or the event that triggered the command, is lost. */
 static const struct sh_manager_position *repair_find_sender(
 	const struct repair *repair, const struct ac_process_step *trigger, struct rt_bytes id)
 {
@@ -408,8 +411,9 @@ static const struct sh_manager_position *repair_find_sender(
 	return ac_job_command_history(id) == forks % AC_JOB_HISTORIES ? position : NULL;
 }
 
-/* Returns true if a run sent this command, but has lost the operation that records it. Process
- * managers that do not use runs record their commands in "$journal" (positional.h) instead. */
+/* Returns true if a run sent the command with this id, but the run's stored operation for that
+ * command is lost. Process managers that do not use runs record their commands in the entity type
+ * "$journal" (positional.h) instead. */
 static bool repair_needs_entry(
 	struct repair *repair, const struct ac_process_step *trigger, struct rt_bytes id)
 {
@@ -499,8 +503,9 @@ static rt_err repair_read_all(struct repair *repair, sh_census_visit_fn *visit)
 
 /* ---- all shards ---- */
 
-/* A watch is the row by which a shard knows that a run waits for one of its events. Clears
- * `needs_watch` in that run's wait, or deletes the watch if no such wait survives. */
+/* Matches a watch, the row by which a shard knows that a run waits for one of its events, to that
+ * run's wait operation, and clears the operation's `needs_watch`. Deletes the watch if no such
+ * operation has survived. */
 static void repair_match_watch(struct repair *repair, const struct sh_census_watch *watch)
 {
 	const struct sh_census *census = &repair->census;
@@ -528,9 +533,9 @@ static void repair_match_watch(struct repair *repair, const struct sh_census_wat
 		NULL);
 }
 
-/* Lowers partition->finished to just before an unfinished run. A checkpoint in a shard may pass
- * unfinished runs, but the position in the entity process/NAME asserts that all earlier events are
- * fully handled. */
+/* If the run is unfinished, lowers partition->finished to just before the run's event. A shard's
+ * own checkpoint may advance past unfinished runs, but the position that is stored in the entity
+ * process/NAME promises that all earlier events are fully handled. */
 static void repair_note_unfinished(const struct repair *repair, const struct sh_census_run *run)
 {
 	const struct ac_process_step trigger = sh_census_trigger(run);

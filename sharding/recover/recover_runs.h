@@ -24,7 +24,7 @@ struct sh_recovered_runs { /* how many runs were repaired in each way */
 };
 
 struct sh_runs_recovery {
-	/* The caller sets these fields, and zeroes the others. */
+	/* The caller sets the fields from `store` to `arg`, and zeroes the others. */
 	struct ps_store *store;
 	/* Receives the shards' checkpoints, and every process manager that has rows in a shard. */
 	struct sh_positions *positions;
@@ -32,8 +32,9 @@ struct sh_runs_recovery {
 	bool (*is_erased)(void *arg, struct rt_bytes pid);
 	void *arg;
 
-	/* Out: for each shard, the repaired rows of runs. Each item is the `timers` field of one
-	 * AC_RUNS_PID record to append. */
+	/* Out: for each shard, the repaired rows that store the state of runs. Such rows use the
+	 * format of timers, so each item is the `timers` field of one record to append under
+	 * AC_RUNS_PID. */
 	struct rt_byte_list *rows;
 	uint32_t record_count;
 	struct sh_recovered_runs counts;

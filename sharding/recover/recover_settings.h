@@ -14,7 +14,8 @@
  * group's log or else from the stored cluster table. */
 RT_NODISCARD rt_err sh_settings_find(
 	struct ps_store *store, struct rt_bytes *out, struct rt_errinfo *info);
-/* Applies the stored settings row, if any, to the options that still have their default values. */
+/* If a recovery or restore has left the old cluster's settings in the store, applies them to those
+ * `options` that still have their default values. */
 void sh_settings_apply(struct ps_store *store, struct sh_coordinator_options *options);
 
 #endif

@@ -108,8 +108,9 @@ static bool tables_take(void *arg, uint64_t offset, struct rt_bytes bytes)
 	return true;
 }
 
-/* Adds a row to the table of removals for each type in which the restore has repeated an erasure
- * (`untold`). The restored meta log may predate the erasure. */
+/* Adds a row to the table of removals for each aggregate type in rows->untold: the types in which
+ * the restore has applied an erasure again. The meta group's restored log may predate that erasure,
+ * and so lack the row. */
 static void tables_note_untold(struct rows *rows)
 {
 	const struct rt_bytes *type;

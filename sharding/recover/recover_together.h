@@ -15,7 +15,8 @@
 
 struct sh_torn {
 	uint64_t count;
-	struct pr_buffer listed; /* the first SH_TORN_LISTED, as the items of a JSON array */
+	/* the first SH_TORN_LISTED partly lost transactions, as the items of a JSON array */
+	struct pr_buffer listed;
 };
 
 /* Returns true if the record is a part or a lock of a transaction, and the transaction's preceding

@@ -15,7 +15,9 @@
 struct census_pass {
 	struct sh_census *census;
 	uint32_t shard;
-	uint64_t forked; /* an earlier recovery has dealt with the records up to this offset */
+	/* Records up to this offset are not checked for lost causes, because an earlier cluster
+	 * recovery has dealt with them. */
+	uint64_t forked;
 	const struct ps_record *record;
 };
 
@@ -138,9 +140,10 @@ static void census_set_row(const struct sh_census *census, struct sh_census_run 
 	}
 }
 
-/* Applies one row of a run. A run whose rows were deleted (cleared) stays in the table only if it
- * may depend on a lost record. In a record that a sweep has rewritten, a superseded row looks like
- * such a deletion. */
+/* Updates census->runs with one stored row of a run, as read from the log. A run whose rows were
+ * deleted (cleared) stays in that table only if it may depend on a lost record. A sweep also
+ * empties rows that were merely superseded, so a cleared row in a swept record does not count as a
+ * deletion. */
 static void census_take_run(const struct census_pass *pass, const struct ps_timer *timer,
 	struct ac_stored_row *row, uint64_t ticket)
 {

@@ -36,7 +36,8 @@ struct sh_census_run {
 	uint32_t wait_count, wait_cap;
 	/* the run's command numbers, which are part of the command ids, are all below this value */
 	uint32_t slots;
-	uint64_t written; /* offset of the last record that set or cleared one of its rows */
+	/* offset of the last record that set or deleted one of the run's stored rows */
+	uint64_t written;
 	bool has_ended, is_cleared;
 	/* a sweep's record has cleared the run, and the sweep may have removed the run's last
 	 * rows */
@@ -66,7 +67,9 @@ struct sh_census_partition {
 	struct rt_bytes key; /* see sh_census_partition */
 	char name[AC_PROCESS_NAME_MAX + 1];
 	uint32_t shard;
-	Troupe__Rows__Checkpoint *checkpoint; /* NULL until a row has been read */
+	/* the process manager's stored checkpoint in this shard; NULL until its row has been
+	 * read */
+	Troupe__Rows__Checkpoint *checkpoint;
 
 	/* The caller sets the remaining fields. */
 	uint64_t finished; /* all runs up to this offset have ended */
@@ -85,7 +88,9 @@ struct sh_census_shard {
 	/* For each other shard: the offset of this shard's first record whose cause is a lost
 	 * record of that other shard, or 0. NULL if no record of this shard has a lost cause. */
 	uint64_t *lost_from;
-	uint64_t end_ms; /* time of the last command if the replica may lag; otherwise UINT64_MAX */
+	/* time of the log's last command, if other replicas may have had later records; otherwise
+	 * UINT64_MAX */
+	uint64_t end_ms;
 	/* The offset ranges of the shard's sweeps. The first `ended` belong to completed sweeps. */
 	struct ps_sweep_record *ranges;
 	uint32_t range_count, range_cap, ended;

@@ -80,9 +80,9 @@ static const char *check_depends(const struct ac_call *call, uint32_t shard_coun
 	return pr_shard_offsets_parse(call->in.depends_on, shard_count, &places);
 }
 
-/* Returns the error code for a call that needs a disabled feature. A process manager or schedule
- * would take BAD_REQUEST as final, but must retry: this node may just not know of the upgrade
- * yet. */
+/* Returns the error code for a call that needs a disabled feature: normally BAD_REQUEST. A process
+ * manager or schedule would take that as final, so it gets UNAVAILABLE and retries: this node may
+ * just not have learned yet that the feature is enabled. */
 static uint32_t check_code_while_off(const struct ac_call *call)
 {
 	return call->in.settled && call->in.content == AC_CONTENT_GIVEN

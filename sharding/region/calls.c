@@ -189,13 +189,14 @@ static void calls_serve(struct sh_group *group, struct ac_call *call)
 	} else if (server == AC_BY_CONSUMERS && group->consumers != NULL) {
 		ac_consumers_call(group->consumers, call);
 	} else {
-		/* No service takes the call, so the shard rejects its type as unknown. */
+		/* No built-in service handles the call. Pass it to the shard, which rejects its
+		 * type as unknown. */
 		ac_shard_call(&group->shard, call);
 	}
 }
 
-/* Returns true if this node leads the shard, cannot read what a newer node wrote, and has no node
- * to transfer leadership to. */
+/* Returns true if this node leads the shard, cannot read events that a node with newer code wrote,
+ * and has no node to transfer leadership to. */
 static bool calls_are_stuck(const struct sh_group *group)
 {
 	return group->serve.state == SH_PREPARING && group->serve.unreadable_why[0] != '\0' &&
@@ -285,7 +286,7 @@ void sh_region_call(struct sh_region *region, struct ac_call *call)
 void sh_calls_again(struct sh_region *region, struct ac_call *call)
 {
 	ac_calls_add(&region->calls.again, call);
-	/* Starting the timer makes the loop run again, so that the call is routed. */
+	/* Starting a timer forces another iteration of the event loop, which routes the call. */
 	sh_calls_sweep_soon(region);
 }
 

@@ -6,7 +6,7 @@
 #include "sharding/region/region_core.h"
 
 #define WAIT_MS  2u  /* longest wait for a frame to piggyback on */
-#define QUIET_MS 10u /* after this long without a commit, a notice is sent at once */
+#define QUIET_MS 10u /* after this long without a commit, the next commit is announced at once */
 
 static void notices_due(struct rt_thread *thread, struct rt_timer *timer)
 {

@@ -7,7 +7,9 @@
 #include "runtime/base/hash.h"
 #include "sharding/region/region_core.h"
 
-#define GRACE_MS     500u /* lets the other node's own timeout respond first */
+/* extra wait beyond a forwarded call's timeout, so that the other node's own timeout response
+ * arrives first */
+#define GRACE_MS     500u
 #define FORWARDS_MAX 65536u
 /* Redirects that a call follows at once; limited, since two nodes may name each other as leader. */
 #define MOVES_MAX    2u

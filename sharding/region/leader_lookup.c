@@ -33,8 +33,8 @@ uint64_t sh_leader_term(const struct sh_group *group)
 							  : group->leader.term;
 }
 
-/* Returns the next reachable node with a replica of the group, or 0. When this node knows no
- * leader, that node may know one. */
+/* Returns another reachable node with a replica of the group, cycling through them from call to
+ * call, or 0 if there is none. When this node knows no leader, the returned node may know one. */
 static uint64_t leader_guess(struct sh_group *group)
 {
 	const struct sh_region *region = group->region;

@@ -194,8 +194,8 @@ static bool transfer_is_due(const struct sh_group *group)
 	return sh_raft_leads(raft) && transfer_best(raft, true) != 0;
 }
 
-/* Transfers all leaderships away. Resumes after the group that began last, so that a transfer which
- * keeps failing does not block the others. */
+/* Transfers the leadership of all groups to other nodes. Each call continues after the group whose
+ * transfer was started last, so that a transfer which keeps failing does not block the others. */
 static void transfers_leave(struct sh_region *region, uint64_t now_ms)
 {
 	struct sh_transfers *all = &region->transfers;

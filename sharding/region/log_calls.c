@@ -80,7 +80,7 @@ static uint64_t log_cpu_us(int who)
 
 static void log_read_page(struct ps_job *job, struct ps_store *store)
 {
-	static _Atomic uint64_t pages_us; /* total CPU time spent reading pages */
+	static _Atomic uint64_t pages_us; /* CPU time that all calls of this function have used */
 	static _Thread_local uint32_t cores;
 	struct log_read *read = (struct log_read *)job;
 	uint64_t began_us = log_cpu_us(RUSAGE_THREAD);
@@ -165,8 +165,9 @@ bool sh_log_take(struct sh_group *group, struct ac_call *call)
 		sh_calls_answer(region, call);
 	} else if (reads && !knows_sweeps && (sweeps.newest > 0 || sweeps.needed > 0) &&
 		   !sh_region_is_meta(region, call->shard)) {
-		/* An old backup tool cannot read a swept shard. The meta group is exempt, because a
-		 * restore needs only its newest state. */
+		/* A `troupe backup` older than 0.12.0 cannot read a shard after a sweep. It may
+		 * still read the meta group, because a restore needs only that group's newest
+		 * state. */
 		region->has_old_backup = true;
 		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
 			"this version of `troupe backup` cannot back up a cluster that has been "

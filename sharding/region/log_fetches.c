@@ -24,7 +24,8 @@ struct sh_fetch {
 	uint32_t count, record_cap;
 	/* how many pieces of SH_PIECE_RECORDS records the job may read; see pace.h */
 	uint32_t pieces;
-	bool paid;      /* the rate limit was charged in advance for a full read */
+	/* the rate limit (pace.h) was charged in advance for a read of the maximum size */
+	bool paid;
 	uint8_t *block; /* the records, concatenated */
 	size_t bytes, cap;
 };
@@ -96,7 +97,9 @@ static void fetch_done(struct ps_job *job)
 	fetches_begin(region);
 }
 
-/* Returns false if the next read must wait for the timer, or for the read in flight. */
+/* Returns true if the next log read for a peer may start now. While the node is busy with commands,
+ * the read must wait for the read in flight, and for the rate limit; this function starts a timer
+ * for the latter. */
 static bool fetches_may_begin(struct sh_region *region)
 {
 	struct sh_fetches *fetches = &region->fetches;

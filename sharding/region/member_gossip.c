@@ -101,7 +101,7 @@ void sh_gossip_tick(struct sh_region *region, uint64_t now_ms)
 	}
 	gossip->send_at_ms = now_ms + REPEAT_MS;
 	for (uint32_t i = 0; i < region->report.up_count; i++) {
-		/* A send error is ignored, because the frame is repeated. */
+		/* A send error is ignored, because the frame is sent again after REPEAT_MS. */
 		(void)wire->send(wire->arg, region->report.up[i], SH_LANE_CALL, gossip->frame);
 	}
 }

@@ -105,8 +105,8 @@ static inline bool sh_pace_is_idle(struct sh_pace *pace, uint64_t now_ns)
 	return busy_ns == 0 || now_ns > busy_ns + SH_PACE_BUSY_NS;
 }
 
-/* Returns how many nanoseconds the next read must wait before it asks again, or 0 if it may start
- * now. */
+/* Returns how many nanoseconds the next read of the log for a lagging peer must wait before it
+ * checks this rate limit again, or 0 if it may start now. */
 static inline uint64_t sh_pace_wait_ns(struct sh_pace *pace, uint64_t now_ns)
 {
 	uint64_t paid_ns = atomic_load_explicit(&pace->paid_ns, memory_order_relaxed);

@@ -100,8 +100,9 @@ static void reconcile_step(
 	}
 }
 
-/* A replica that missed its own removal would look for a leader forever, and a learner never looks
- * for one. So such a replica asks the node that others name as leader whether it was removed. */
+/* A replica that missed its own removal would keep starting elections forever, and a learner starts
+ * none, so neither would find out. Such a replica therefore asks the node that others name as
+ * leader whether it was removed. */
 static void reconcile_ask_leader(struct sh_group *group, uint64_t now_ms)
 {
 	const struct sh_raft *raft = sh_replica_raft(group->replica);
@@ -158,8 +159,9 @@ static bool reconcile_is_filled(const struct sh_group *group, uint64_t now_ms)
 	return wire != NULL && wire->up(wire->arg, leader);
 }
 
-/* Counts the groups whose lost records this node still has to get back. The count stays above 0 for
- * two more election timeouts, so that every leader has had time to contact this node. */
+/* Counts the groups whose lost records this node still has to get back. Once none is left, the
+ * count is held at 1 for two election timeouts, so that every leader has had time to contact this
+ * node. */
 static void reconcile_count_unfilled(struct sh_region *region, uint64_t now_ms)
 {
 	uint32_t count = 0;

@@ -21,7 +21,8 @@ void sh_region_fail(struct sh_region *region, rt_err err)
 	sh_region_drop(region, "a write to the store failed; its outcome is unknown until restart");
 }
 
-/* Running out of memory is treated like a lost message. */
+/* Handles `err`, the result of a call into the group's replica. RT_E_NOMEM is ignored, because
+ * running out of memory is treated like a lost Raft message. */
 void sh_region_check(struct sh_group *group, rt_err err)
 {
 	struct sh_region *region = group->region;
@@ -91,8 +92,8 @@ static rt_err region_open_group(struct sh_region *region, uint32_t shard, struct
 	ac_shard_init(&group->shard, &region->host, shard);
 	sh_serve_open(group);
 	for (uint32_t i = 0; i < 2; i++) {
-		/* Derive a secret for the shard (shard_secret.c). It is replaced if the log already
-		 * has one. */
+		/* Derive the secret from which the `random` of the shard's commands comes
+		 * (shard_secret.c). If the log already has a secret, that one is used instead. */
 		const uint32_t name[2] = {shard, i};
 		group->shard.secret[i] = rt_hash_keyed(options->secret, name, sizeof(name));
 	}
@@ -253,7 +254,8 @@ void sh_region_start(struct sh_region *region, void (*done)(void *arg), void *ar
 	region->started_arg = arg;
 	sh_upkeep_start(region);
 	sh_time_start(region);
-	region->starting = 1; /* counts this function, so that `done` cannot run too early */
+	/* One extra count until this function ends, so that `done` cannot run too early. */
+	region->starting = 1;
 	for (uint32_t i = 0; i < region->count; i++) {
 		region->groups[i].starts_node = sh_replica_alone(region->groups[i].replica);
 		region->starting += region->groups[i].starts_node;

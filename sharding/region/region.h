@@ -72,7 +72,9 @@ struct sh_region_options {
 	uint32_t election_ms, heartbeat_ms;
 	uint32_t mark_every, cache_bytes; /* passed to each replica (struct sh_replica_options) */
 	uint64_t seed, instance;
-	uint64_t secret[2];         /* a random key, used only to derive the secrets of shards */
+	/* a random key, used only to derive each shard's secret, which seeds its commands'
+	 * `random` */
+	uint64_t secret[2];
 	const struct sh_wire *wire; /* sends frames to other nodes; NULL for a standalone node */
 	/* The coordinator's options, used by the region that owns the meta group. NULL if no
 	 * coordinator is to run. */
@@ -136,9 +138,11 @@ bool sh_calls_check_feature(
 /* Sets call->hash and call->shard from the call's operation, type and id. The cluster's own
  * entities map to the meta group. */
 void sh_region_place(struct ac_call *call, uint32_t shard_count);
-/* Looks up the call's operation, and then calls sh_region_place. */
+/* Looks up the call in the table of operations, and then sets its hash and shard with
+ * sh_region_place. */
 void sh_region_address(struct ac_call *call, uint32_t shard_count);
-/* Returns the group that holds the entity: a shard, or shard_count for the meta group. */
+/* Returns the number of the Raft group that holds the entity: its shard's number, or shard_count
+ * for the meta group. */
 uint32_t sh_region_shard_of(struct rt_bytes type, struct rt_bytes id, uint32_t shard_count);
 /* The question and result of sh_region_locate: which node a feed should read a shard from, when
  * this node's log does not (yet) reach the feed's offset. */
@@ -196,8 +200,8 @@ void sh_region_together(const struct sh_region *region, struct pr_buffer *out);
 /* Returns the shard's replica, or NULL if another thread owns the shard. For the status and the
  * simulator's checks. */
 const struct sh_replica *sh_region_replica(const struct sh_region *region, uint32_t shard);
-/* Returns how many entities the shards' last sweeps skipped, plus how many of those sweeps
- * failed. */
+/* Returns a sum over the region's shards: the number of entities that the shard's last sweep
+ * skipped, plus 1 if that sweep failed. */
 uint64_t sh_region_sweeps_missed(const struct sh_region *region);
 bool sh_region_serves(const struct sh_region *region, uint32_t shard);
 /* Returns how many of the region's groups have no known leader that can be reached, or are led by

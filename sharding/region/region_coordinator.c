@@ -57,7 +57,8 @@ static struct ask *ask_new(struct sh_region *region, const char *name, struct rt
 {
 	struct ask *ask = RT_MUST(calloc(1, sizeof(*ask) + payload.size));
 	ask->region = region;
-	/* The command id is unique, because a node leads each term at most once. */
+	/* The command id contains the node and the meta group's term. It stays unique across
+	 * restarts, because a node leads each term at most once. */
 	ask->id[0] = region->options.node << 40 ^
 		     sh_region_group(region, region->options.shard_count)->serve.term;
 	ask->id[1] = region->options.instance ^ ++region->coord.count;

@@ -52,8 +52,9 @@ struct sh_unknown_types {
 /* Admits a call to the region. Routes the call at once if this node knows its aggregate type, and
  * otherwise after a read of the catalog. */
 void sh_unknown_types_admit(struct sh_region *region, struct ac_call *call);
-/* Checks the response to a forwarded call. If this node knows the worker-declared type, NOT_FOUND
- * becomes UNAVAILABLE, since the other node must run an older version of Troupe. */
+/* Checks the response to a call that was forwarded to the node `from`. If this node knows the
+ * call's type from a worker's declaration, NOT_FOUND becomes UNAVAILABLE: `from` can lack the type
+ * only because it runs an older version of Troupe. */
 void sh_unknown_types_answered(const struct sh_region *region, struct ac_call *call, uint64_t from);
 
 /* ---- calls.c: routing of calls ---- */
@@ -130,11 +131,13 @@ uint64_t sh_leader_target(struct sh_group *group);
 /* Records that, according to this node's replica, `node` leads in this term. Node 0 means that no
  * leader is known. */
 void sh_leader_set(struct sh_group *group, uint64_t node, uint64_t term);
-/* Like sh_leader_set, but only if `from` was believed to be the leader. */
+/* Like sh_leader_set, but does nothing unless this node has so far taken the node `from` to be the
+ * leader. */
 void sh_leader_moved(struct sh_group *group, uint64_t from, uint64_t node, uint64_t term);
 /* Records that, according to another node, `node` leads the group in this term. */
 void sh_leader_hint(struct sh_group *group, uint64_t node, uint64_t term);
-/* Records that the node `from` did not serve a forwarded call, and named this node and term. */
+/* Records that the node `from` did not serve a forwarded call, and replied that `node` leads the
+ * group in `term`. */
 void sh_leader_redirected(struct sh_group *group, uint64_t from, uint64_t node, uint64_t term);
 
 /* ---- region_host.c: callbacks from entities ---- */
@@ -200,8 +203,11 @@ struct sh_serve {
 	uint64_t committed; /* committed, and durable on this node, up to this offset */
 	uint64_t staged;    /* the indexer has been given all records up to this offset */
 	struct ps_catchup catchup;
-	bool catching; /* records that are not in memory are being read for the indexer */
-	/* The term in which this node campaigned because of a leadership transfer. */
+	/* the indexer is catching up: records that are not in memory are being read from disk for
+	 * it */
+	bool catching;
+	/* incremented whenever the shard's deduplication filter must be reloaded from the stored
+	 * command ids */
 	uint64_t transfer_term;
 	uint32_t dedupe_epoch; /* incremented whenever the stored command ids must be reloaded */
 	/* the value of dedupe_epoch when `catchup` began to read records for the indexer */
@@ -259,7 +265,7 @@ struct sh_secret {
 	uint64_t until_ms;
 	/* While the log is being searched, only `job` may use the fields below. */
 	bool found;
-	rt_err err; /* of a read that failed */
+	rt_err err; /* the error, if the search failed to read the log */
 	uint64_t words[2];
 };
 /* Returns true if a group that is about to serve has the secret that seeds its commands' `random`
@@ -403,7 +409,8 @@ struct sh_resets {
 	bool busy;
 	uint64_t begun_ms;
 };
-/* Schedules the reset of a replica that was removed from its group. */
+/* Schedules the reset of a replica that was removed from its Raft group, which erases the replica's
+ * log. */
 void sh_reset_removed(struct sh_group *group);
 void sh_reset_tick(struct sh_region *region, uint64_t now_ms);
 
@@ -455,7 +462,9 @@ struct sh_disk_health {
 		 * followers have committed the records. */
 		uint64_t limit_ms;
 	} race;
-	uint32_t lost_races; /* consecutive writes that were much slower than the followers' */
+	/* number of consecutive local disk writes that ended long after the followers had committed
+	 * the same records */
+	uint32_t lost_races;
 	/* when the first of the slow writes counted in `lost_races` began */
 	uint64_t lost_since_ms;
 	uint64_t limit_ms;      /* the time limit that the last of those slow writes exceeded */
@@ -478,7 +487,7 @@ struct sh_report {
 	uint64_t up[SH_UP_MAX];               /* nodes that can be reached */
 	uint32_t up_count;
 	uint64_t at_ms; /* when the next report is due */
-	bool soon;      /* something changed, so report without waiting */
+	bool soon;      /* something changed, so the next report is sent before at_ms */
 };
 /* Applies a packed cluster table from the coordinator, or from a node that relays it. */
 void sh_report_table(struct sh_region *region, struct rt_bytes packed);
@@ -531,7 +540,8 @@ struct sh_group {
 	struct sh_replica *replica;
 	struct sh_region *region;
 	bool starts_node; /* region.c: the node's start waits until this group has a leader */
-	bool in_round;    /* write_rounds.c: the group has writes in this turn's batch */
+	/* write_rounds.c: the group has writes in the batch of this event loop iteration */
+	bool in_round;
 	/* timeouts.c: the replica's timeout may have changed in this iteration of the thread's
 	 * loop. */
 	bool timeout_changed;
@@ -555,7 +565,7 @@ struct sh_group {
 enum sh_region_state {
 	SH_STARTING, /* waiting until the groups whose only member is this node are serving */
 	SH_RUNNING,
-	SH_CLOSING, /* the node is stopping: long polls end */
+	SH_CLOSING, /* the node is stopping: waiting long polls get their responses */
 	SH_DROPPED, /* the node is stopping, or a write failed: nothing is served */
 	SH_STOPPED  /* entities are freed */
 };
@@ -571,7 +581,7 @@ struct sh_region {
 	uint32_t starting; /* groups that need a leader before the node serves */
 	void (*started)(void *arg);
 	void *started_arg;
-	bool had_peers; /* the stored table listed other nodes when the region was opened */
+	bool had_peers; /* the stored cluster table listed other nodes when the region was opened */
 	/* During a refill: the number of groups that still lack records or a leader
 	 * (sh_region_unfilled). reconcile.c counts it down. */
 	_Atomic uint32_t unfilled;
@@ -621,7 +631,8 @@ static inline uint32_t sh_region_most_groups(const struct sh_region *region)
 {
 	return region->options.shard_count / region->options.thread_count + 1;
 }
-/* Notes that the group's replica has had an input, and may now have an earlier timeout. */
+/* Adds the group to the list of those whose next Raft timeout must be checked again. Call it after
+ * the replica has handled an input, which may have moved that timeout earlier. */
 static inline void sh_timeouts_changed(struct sh_group *group)
 {
 	if (!group->timeout_changed) {
@@ -674,7 +685,8 @@ static inline bool sh_calls_has_address(const struct pr_call *in)
 {
 	return in->type.size <= PR_TYPE_MAX && in->id.size <= PR_ID_MAX;
 }
-/* Returns true for a read of an entity or a service, which is retried if its leader is lost. */
+/* Returns true for a read-only call, unless the coordinator serves it. Such a call is retried if
+ * the shard's leader is lost. */
 static inline bool sh_calls_is_read(const struct ac_call *call)
 {
 	return ac_call_has(call, AC_OP_IS_READ) && ac_call_server(call) != AC_BY_COORDINATOR;
@@ -696,7 +708,8 @@ void sh_region_led(struct sh_group *group);
 /* Tells the node that a write to the store has failed, and stops serving all shards of the
  * region. */
 void sh_region_fail(struct sh_region *region, rt_err err);
-/* Checks the result of an input to the group's replica, and reschedules the replica's timeout. */
+/* Handles `err`, the result of a call into the group's replica: RT_E_CLOSED fails the region, and
+ * RT_E_PROTO counts an invalid message from a peer. Also reschedules the replica's timeout. */
 void sh_region_check(struct sh_group *group, rt_err err);
 
 #endif

@@ -33,7 +33,8 @@ static void host_moved(struct ac_host *host, struct ac_call *call)
 	 * the command. */
 	RT_ASSERT(call->out.code == 0 && call->out.error.size == 0 && call->out.payload.size == 0);
 	if (call->firing != NULL) {
-		/* Do not route the call of a timer: the next leader will fire the timer again. */
+		/* Do not reroute a command that a timer sent: the next leader will fire the timer
+		 * again. */
 		call->out.code = TROUPE__CODE__CODE_UNAVAILABLE;
 		call->done(call);
 		return;

@@ -17,7 +17,8 @@ static rt_err port_note_versions(struct sh_group *group, struct rt_bytes bytes)
 	struct rt_errinfo info = {0};
 	struct ps_record record;
 	if (ps_record_decode(bytes, &record) != RT_OK) {
-		return RT_OK; /* No version can decode this record. */
+		/* The record is malformed for every release, so there is nothing to note. */
+		return RT_OK;
 	}
 	RT_TRY(ac_catalog_mark_note(&group->shard, host->round, &record));
 	rt_err err = ac_versions_record(
@@ -103,8 +104,8 @@ static void port_send(void *arg, const struct sh_message *message)
 		head->type == SH_MSG_CHUNK ? SH_OUTGOING_BULK : SH_OUTGOING_RAFT;
 	if (head->type == SH_MSG_INSTALL &&
 		ps_health_is_damaged(region->host.store, group->shard.index)) {
-		/* This log is damaged. INSTALL would make the peer discard its copy, which the
-		 * repair may need. Raft sends the message again later. */
+		/* The local log is damaged. Drop the INSTALL, since it would make the peer discard
+		 * its copy, which the repair may need. Raft sends the message again later. */
 		return;
 	}
 	if (head->type == SH_MSG_VOTE && (head->flags & SH_FLAG_TRANSFER) != 0) {

@@ -5,8 +5,9 @@
 #include "sharding/cluster/cluster.h"
 #include "sharding/region/region_core.h"
 
-/* A node without a replica forgets a leader whose connection breaks, and learns of it again only
- * from a call or the next cluster table. Until then, the status uses the last table's leader. */
+/* Returns the leader to show in the status. A node without a replica of the shard forgets a leader
+ * whose connection breaks, and learns of it again only from a call or from the coordinator's next
+ * table of placements and leaders. Until then, the status uses the leader in the last table. */
 static uint64_t region_status_leader(const struct sh_group *group)
 {
 	const Troupe__Cluster__ClusterTable *table = group->region->report.table;

@@ -326,7 +326,8 @@ void sh_report_tick(struct sh_region *region, uint64_t now_ms)
 }
 
 /* ---- relaying the table to a node that missed it ---- */
-/* Sets *out to the reporting node's table version. Returns false if the report is malformed. */
+/* Sets *out to the version of the cluster's table that the reporting node has. Returns false if the
+ * report is malformed. */
 static bool report_version(struct rt_bytes report, uint64_t *out)
 {
 	struct pr_field field;

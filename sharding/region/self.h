@@ -29,9 +29,9 @@ struct sh_self {
 };
 
 #define SH_SELF_BYTES     (2u + 16u + 2u * SH_ID_CHARS)
-/* The row's first byte while the node fetches lost data from its peers (refill.h). It makes older
- * releases refuse the store, since they would never fetch that data, and would overlook the damaged
- * store that was moved aside. */
+/* The first byte of the metadata row "self" while the node fetches lost data from its peers
+ * (refill.h). This value makes older Troupe versions refuse the store, since they would never fetch
+ * that data, and would overlook the damaged store that was moved aside. */
 #define SH_SELF_REFILLING 2u
 /* Encodes `self` as the row that is stored. */
 void sh_self_encode(const struct sh_self *self, uint8_t out[SH_SELF_BYTES]);

@@ -39,9 +39,10 @@ bool sh_serve_is_consistent(const struct sh_group *group)
 	       !ps_health_is_rebuilding(group->region->host.store, group->shard.index);
 }
 
-/* This node should not become leader while its indexer catches up, or it lacks a sweep that its log
- * depends on, or cannot decode the log; while it loads the command ids for deduplication, which
- * would delay its calls; or while its disk is sick, or too full to accept commands. */
+/* Marks the replica as "behind", meaning that this node should not become leader, while any of
+ * these holds: its indexer is catching up; it lacks a sweep that its log depends on; it cannot
+ * decode the log; it is loading the command ids for deduplication, which would delay its calls; or
+ * its disk is sick, or too full to accept commands. */
 void sh_serve_set_behind(struct sh_group *group)
 {
 	const struct sh_region *region = group->region;
@@ -70,7 +71,8 @@ static void serve_caught_up(struct ps_catchup *catchup, rt_err err)
 		return;
 	}
 	if (serve->dedupe_epoch != serve->catch_epoch) {
-		/* The log was replaced during the read, though that may not be on disk yet. */
+		/* The shard's log was replaced while the catch-up read it; the disk may still have
+		 * the old log. */
 		err = RT_E_FENCED;
 	}
 	if (err == RT_OK) {
@@ -264,7 +266,8 @@ void sh_serve_lead(struct sh_group *group, uint64_t term)
 	sh_serve_prepare(group);
 }
 
-/* Stops the timers first, so that the responses of departing entities find no timer to update. */
+/* Stops serving the shard. The timers stop before the entities are dropped, so that the responses
+ * which the dropped entities still send find no timer to update. */
 static void serve_drop_shard(struct sh_group *group, const char *why, uint64_t kept_upto)
 {
 	struct ac_shard *shard = &group->shard;
@@ -343,8 +346,8 @@ static void serve_publish(struct sh_group *group, uint64_t upto)
 	 * offset then sees this value or a newer one (history.c). */
 	atomic_store_explicit(&region->options.since[shard],
 		sh_raft_term_start(sh_replica_raft(group->replica), upto), memory_order_release);
-	/* Published before the responses leave, so that a client that has its response finds the
-	 * events in the feed, which runs on another thread. */
+	/* Publish the commit offset before responses are sent, so that a client that has its
+	 * response finds the events in the feed, which runs on another thread. */
 	atomic_store_explicit(&region->options.committed[shard], upto, memory_order_release);
 	ps_sweep_set_current(region->host.store, shard, is_current);
 	region->progressed = true;

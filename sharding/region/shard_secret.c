@@ -2,13 +2,14 @@
  * shard_secret.c - finds a shard's secret, from which the `random` of its commands is derived.
  *
  * Every leader writes a secret into the first record of its term. The shard's secret is the oldest
- * of these, so it is the same on every replica, after a restart and after a restore. Terms of
- * earlier releases have no secret, and a binary search finds where those terms end. The probes do
- * not depend on the length of the log, so the search finds the same term even if old and new
- * releases alternated as leader during an upgrade.
+ * of these, so it is the same on every replica, after a restart and after a restore. Terms led by
+ * earlier Troupe versions have no secret, and a binary search finds where those terms end. The
+ * offsets that it probes do not depend on the length of the log, so it always finds the same term,
+ * even if old and new versions alternated as leader during an upgrade.
  *
- * A search in which a read has failed may have missed the oldest secret, so it is repeated. If reads
- * keep failing, the leader uses this node's own secret: a damaged record must not stop the shard.
+ * A search in which a read has failed may have missed the oldest secret, so it is repeated. If
+ * reads keep failing, the leader uses this node's own secret: a damaged record must not stop the
+ * shard.
  */
 #include "runtime/base/container.h"
 #include "runtime/base/log.h"
@@ -17,7 +18,8 @@
 #include "sharding/replica/history.h"
 
 #define OFFSETS_END (UINT64_C(1) << 48)
-#define PATIENCE_MS 2000u /* how long a new leader retries after a failed read */
+/* how long a new leader keeps retrying if it cannot read the shard's secret from the log */
+#define PATIENCE_MS 2000u
 
 /* One probe of the binary search for the oldest term whose first record holds the shard's secret.
  * Returns true, and stores the secret, if the term at this offset has one. Also returns true if the

@@ -33,7 +33,8 @@ struct sh_snapshot {
 	uint8_t bytes[];
 };
 
-/* Returns true if a sweep or a patch may have removed or changed the events of a snapshot. */
+/* Returns true if a sweep or a patch may have removed or changed events from which the snapshot at
+ * the log offset `offset` was built. */
 static bool snapshots_is_outdated(const struct sh_group *group, uint64_t offset)
 {
 	const struct ps_sweep_status sweeps =
@@ -55,9 +56,9 @@ void sh_snapshots_send(struct ac_host *host, struct ac_shard *shard, struct rt_b
 	const struct sh_group *group = sh_region_group(region, shard->index);
 	const struct sh_members *set = &sh_raft_members(sh_replica_raft(group->replica))->members;
 	uint64_t transfer_target = group->transfer.to;
-	/* Send no snapshot whose events a sweep or an erasure may have changed. A follower that
-	 * lacks the erasure would store the changed state beside the old events, and a recovery
-	 * from that node would use that state. */
+	/* Send followers no snapshot whose events a sweep or an erasure may have changed. A
+	 * follower that has not received the erasure yet would store the changed state beside the
+	 * old events, and a recovery from that node would use that state. */
 	if (set->count < 2 || snapshot->state.size > STATE_MAX ||
 		(transfer_target == 0 && !snapshots_is_due(region, snapshot->seq)) ||
 		snapshots_is_outdated(group, snapshot->offset)) {

@@ -39,7 +39,8 @@ void sh_timeouts_run(struct sh_region *region)
 	}
 }
 
-/* Restarts the timer only for an earlier timeout. Later ones are checked when it fires. */
+/* Reschedules the region's timer if a replica's next timeout has moved before the timer's due time.
+ * A timeout that has moved later is noticed when the timer fires. */
 void sh_timeouts_set(struct sh_region *region)
 {
 	struct sh_timeouts *timeouts = &region->timeouts;

@@ -8,7 +8,8 @@
 
 static void unknown_types_ask(struct sh_region *region);
 
-/* Returns the call's type or, for a "$Together", that of its first part whose type is not known. */
+/* Returns the call's aggregate type. For a transaction ("$Together"), returns the type of the first
+ * part whose type this node does not know, if there is such a part. */
 static struct rt_bytes unknown_types_of(const struct sh_region *region, const struct ac_call *call)
 {
 	struct pr_parts parts;
@@ -32,8 +33,8 @@ static bool unknown_types_is_known(const struct sh_region *region, const struct 
 		       NULL;
 }
 
-/* Fails a call whose type is unknown. A step of a transaction is routed anyway, because only its
- * shard can decide the outcome. */
+/* Fails a call whose aggregate type is unknown. A call that carries one part of a running
+ * transaction is routed anyway, because only that part's shard can decide the outcome. */
 static void unknown_types_give_up(struct sh_region *region, struct ac_call *call, bool sure)
 {
 	if (call->operation == AC_OP_PART ||

@@ -60,7 +60,8 @@ struct ps_round *sh_rounds_join(struct sh_group *group)
 	return host->round;
 }
 
-/* Notes the newest write of each replica in the round. Returns NULL if nothing was written. */
+/* Closes the round's list of replicas that wrote, and notes in it the number of each replica's
+ * newest write. Returns the list, or NULL if no replica wrote. */
 static struct sh_round_writes *rounds_close_writes(struct sh_rounds *rounds)
 {
 	struct sh_round_writes *writes = rounds->open;

@@ -94,8 +94,8 @@ static struct rt_bytes copies_key(
 
 /* ---- the stamps of peers ---- */
 
-/* Finds or adds a peer's entry. A new entry is loaded from the peer's row, which the store keeps in
- * memory. The caller holds the lock. */
+/* Finds or adds a peer's entry. A new entry gets the peer's last stamp (copies.h) from a metadata
+ * row, which the store keeps in memory. The caller holds the lock. */
 static struct copies_peer *copies_peer(struct sh_copies *copies, uint64_t node)
 {
 	char key[KEY_BYTES];
@@ -250,16 +250,18 @@ bool sh_copies_check(struct sh_copies *copies, const struct sh_identity *peer, c
 	struct sh_stamp stamp = {0};
 	const char *url = copies_parse(peer->stamp, &stamp);
 	uv_mutex_lock(&copies->lock);
-	/* A stamp's era is the wall-clock time of the last refill (timelines.h), and the clock may
-	 * have been set back since. So a node that is being refilled also accepts a later era. */
+	/* The stamp is what the peer remembers of this node's data. Its era is the wall-clock time
+	 * of the last refill (timelines.h), and the clock may have been set back since. So a node
+	 * that is being refilled also accepts an era later than its own. */
 	const bool is_whole = url == NULL || sh_timelines_include(&copies->timelines, &stamp) ||
 			      (copies->is_refilled && stamp.era > copies->timelines.era);
 	uv_mutex_unlock(&copies->lock);
 	if (is_whole) {
 		return !sh_copies_is_cut_off(copies);
 	}
-	/* A peer that dials in, and knows this node at another address, may itself belong to a
-	 * cloned cluster. So only a peer that this node has dialled can make this node exit. */
+	/* If the peer knows this node at another address and has dialled in, the peer may itself
+	 * belong to a cloned cluster. So with another address, only a peer that this node has
+	 * dialled can make this node exit. */
 	if (strcmp(url, own_url) == 0) {
 		copies_cut_off(copies, peer->node, NULL);
 	} else if (peer->was_dialled) {

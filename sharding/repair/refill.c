@@ -22,8 +22,8 @@
  * data directory), the number of replaced stores and the day of the last replacement, the store's
  * key, and a Joined message as JSON. */
 #define MEMBER       "members.last"
-/* A file that exists while a replica's committed log contradicts its leader's (divergence.h). It is
- * read if the store does not open. */
+/* A file that exists while a replica's committed log contradicts its leader's (divergence.h). It
+ * lets the node know of that divergence even when the store cannot be opened. */
 #define DIVERGED     "diverged"
 #define MEMBER_BYTES (256u * 1024u)
 #define REASON_BYTES 400u
@@ -54,7 +54,7 @@ struct sh_refill {
 
 	/* the marker file named DIVERGED exists; used by the refill thread */
 	bool is_marked;
-	uv_mutex_t asking;           /* held during a request, and while the refill ends */
+	uv_mutex_t asking;           /* held during sh_refill_request, and while the refill ends */
 	bool is_asked[2];            /* a restart was requested; indexed by sh_refill_kind */
 	struct rt_background thread; /* its lock guards the fields below */
 	bool is_changed;
@@ -82,7 +82,8 @@ void sh_refill_free(struct sh_refill *refill)
 /* ---- the file MEMBER ---- */
 
 struct member_file {
-	struct sh_self self; /* only the key and incarnation are set */
+	/* the node's identity; only its fields `key` and `incarnation` are set */
+	struct sh_self self;
 	struct refill_tally replaced;
 	Troupe__Cluster__Joined *joined; /* NULL if the file MEMBER is missing or damaged */
 };
@@ -233,8 +234,8 @@ static const char *refill_find_obstacle(
 	return NULL;
 }
 
-/* Reads the file MEMBER. If the disk has damaged that file too, a running node first rewrites it
- * from memory. */
+/* Reads the file MEMBER, which records the node's cluster membership outside the store. If that
+ * file is damaged too, a running node first rewrites it from memory. */
 static struct member_file member_renew(struct sh_refill *refill)
 {
 	struct rt_errinfo info = {0};
@@ -399,7 +400,8 @@ static rt_err refill_end(struct sh_refill *refill, struct rt_errinfo *info)
 	return err;
 }
 
-/* Updates the files, and ends a completed refill. The caller holds the lock, which is released
+/* Rewrites the file MEMBER if it has changed, ends a completed refill, and saves what the node
+ * knows of diverged replicas and of its peers' stores. The caller holds the lock, which is released
  * during the I/O. */
 static rt_err refill_step(struct sh_refill *refill, struct rt_errinfo *info)
 {

@@ -23,15 +23,16 @@
 struct sh_node;
 
 enum sh_refill_kind {
-	SH_REFILL_OLD_COPY, /* the data is an outdated copy; the store is kept */
-	SH_REFILL_DAMAGED   /* the data is damaged; the store is replaced */
+	/* the node was started from an outdated copy of its data; the store is kept */
+	SH_REFILL_OLD_COPY,
+	SH_REFILL_DAMAGED /* the data is damaged; the store is replaced */
 };
 
 /* ---- the life cycle, in this order ---- */
 struct sh_refill *sh_refill_new(struct sh_node *node);
 /* If a damaged store is to be replaced, moves it aside, sets the key and incarnation of node->self,
- * and sets *out to the member for which to create a new store. Otherwise sets *out to NULL. The
- * caller frees *out. */
+ * and sets *out to the membership data (a Joined message) with which to create the new store.
+ * Otherwise sets *out to NULL. The caller frees *out. */
 RT_NODISCARD rt_err sh_refill_set_aside(
 	struct sh_node *node, Troupe__Cluster__Joined **out, struct rt_errinfo *info);
 /* Call it once the store is open and node->self is known. */
@@ -55,7 +56,8 @@ RT_NODISCARD rt_err sh_refill_cancel(const char *dir, struct rt_errinfo *info);
 
 /* Returns the reason for the refill, or "" if the node is not being refilled. */
 const char *sh_refill_reason(const struct sh_node *node);
-/* Returns true if sh_refill_open will begin a refill, by giving the replicas amnesia. */
+/* Returns true if sh_refill_open will begin a refill. It does so by barring this node's replicas
+ * from voting until they have caught up (amnesia). */
 bool sh_refill_is_due(const struct sh_node *node);
 bool sh_refill_has_set_aside(const struct sh_node *node);
 /* Returns true if a replica's log has diverged from the cluster's, so that this store may have the

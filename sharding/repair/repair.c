@@ -25,11 +25,13 @@
 #define RESPONSE       'r'
 #define HEAD_BYTES     10u
 #define REQUEST_BYTES  (HEAD_BYTES + 48u)
-#define RESPONSE_BYTES (HEAD_BYTES + 16u) /* size without the rows */
+/* size of a response without the log records that it carries */
+#define RESPONSE_BYTES (HEAD_BYTES + 16u)
 #define QUEUE_FRAMES   (2u * SH_CLUSTER_NODES_MAX)
 #define LOOK_MS        250u
 #define RESPONSE_MS    3000u
-#define STALL_MS       2000u /* shorter waits are not reported: peers may still be connecting */
+/* a repair is reported as stalled only after this long: peers may still be connecting */
+#define STALL_MS       2000u
 #define RETRY_MAX_MS   16000u
 /* After this many consecutive requests without a response, the peers are assumed to run a version
  * without support for repairs. */
@@ -203,7 +205,8 @@ static rt_err repair_restart(struct sh_repair *repair, const char *why, struct r
 		       : rt_errinfo_set(info, RT_E_AGAIN, "the node has to be restarted");
 }
 
-/* Returns RT_E_CLOSED if the node will restart. */
+/* Requests a repair that needs a restart: a rebuild of derived data or, for any other remedy, a
+ * refill from the peers. Returns RT_E_CLOSED if the node will restart. */
 static rt_err repair_by_restart(
 	struct sh_repair *repair, enum ps_remedy remedy, const char *why, struct rt_errinfo *info)
 {

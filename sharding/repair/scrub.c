@@ -25,7 +25,8 @@
 #define REST_IDLE      3u /* the multiple while the node writes nothing */
 #define REST_SIZES     20u
 #define SIZING_MAX_NS  (2000u * RT_NS_PER_MS)
-/* At most this much of a step's waiting time counts as disk I/O; the rest is a wait for a CPU. */
+/* The scrub pauses in proportion to each step's duration. Beyond the step's CPU time, at most this
+ * much counts, as disk I/O; any more is taken to be a wait for a CPU. */
 #define DISK_MAX_NS    (5u * RT_NS_PER_MS)
 
 struct sh_scrub *sh_scrub_new(struct sh_node *node)
@@ -179,8 +180,9 @@ static bool scrub_read_views(struct sh_scrub *scrub)
 	return cursor == 0;
 }
 
-/* Verifies the store's files. The journal is read again after each restart, because a restart
- * replaces much of the journal. */
+/* Verifies the store's files. A pass that resumes after the node has restarted skips the table
+ * files that it has verified, but reads the journal again, because a restart replaces much of the
+ * journal. */
 static bool scrub_read_files(struct sh_scrub *scrub)
 {
 	uint64_t *of = scrub->progress.of;

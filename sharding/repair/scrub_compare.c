@@ -115,8 +115,9 @@ void sh_scrub_serve(struct sh_scrub *scrub)
 	}
 }
 
-/* Sends the request to the peers, and writes their responses to `out` in the order of `peers`. A
- * peer that does not respond gets the kind 0. Returns false if the pass is to be abandoned. */
+/* Sends the request to the peers, and writes their responses to `out` in the order of `peers`. The
+ * entry of a peer that does not respond has `kind` 0. Returns false if this scrub pass is to be
+ * abandoned. */
 static bool compare_ask(struct sh_scrub *scrub, const struct sh_scrub_peers *peers,
 	struct sh_scrub_message request, struct sh_scrub_message *out)
 {

@@ -17,8 +17,10 @@ enum sh_scrub_number {
 	SH_SCRUB_FINDINGS,
 	SH_SCRUB_SKIPPED,
 	SH_SCRUB_HAS_DIFFERED,
-	SH_SCRUB_TABLE,      /* number of the last table file that was read */
-	SH_SCRUB_LAST_TABLE, /* table files with higher numbers were written during the pass */
+	SH_SCRUB_TABLE, /* number of the last table file that was read */
+	/* The highest table file number when the pass began. Files with higher numbers are
+	 * skipped. */
+	SH_SCRUB_LAST_TABLE,
 	SH_SCRUB_SHARD,
 	/* the current shard (SH_SCRUB_SHARD) has been compared with its other replicas up to this
 	 * offset */
@@ -30,8 +32,8 @@ enum sh_scrub_number {
 struct sh_scrub_progress {
 	uint64_t of[SH_SCRUB_NUMBERS];
 	char finding[RT_ERRINFO_TEXT]; /* text of the last finding */
-	/* Says where replicas differ although none is known to be the damaged one. The text stays
-	 * until a pass finds no such difference. */
+	/* A message that says where the replicas' logs differ, if it is unknown which replica is
+	 * damaged. The text stays until a scrub pass finds no such difference. */
 	char differs[RT_ERRINFO_TEXT];
 };
 
@@ -58,7 +60,8 @@ struct sh_scrub {
 
 	/* Only the scrub's thread uses these fields; times are monotonic. */
 	struct sh_scrub_progress progress;
-	struct sh_scrub_peers silent; /* peers that did not respond; skipped for this pass */
+	/* peers that did not respond, and are not asked again in this pass of the scrub */
+	struct sh_scrub_peers silent;
 	uint64_t resumed_ns, resumed_cpu_ns, saved_ms;
 	/* The sum of all shards' last offsets, and the time until which the node counts as busy
 	 * because that sum rose. */

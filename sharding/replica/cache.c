@@ -181,7 +181,8 @@ void sh_cache_cut(struct sh_cache *cache, uint64_t index)
 	while (cache->count == 0 && cache->head != cache->tail) {
 		remove_chunk(cache, cache->head);
 	}
-	/* Bytes before slot->pos are not reused: other threads may still share evicted records. */
+	/* Do not reuse the bytes before slot->pos: other threads may still read evicted records
+	 * there. */
 	cache->used = cache->tail == slot->chunk ? slot->pos : 0;
 }
 

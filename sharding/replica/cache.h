@@ -4,10 +4,11 @@
  * A replica sends recent records to its peers from this cache, and reads only older records from
  * disk. Records are packed into chunks, and a ring buffer maps consecutive indexes to the records.
  *
- * Threads: the cache belongs to one thread. Any thread may read and release a shared record.
+ * Threads: the cache belongs to one thread, which can share a record with other threads by holding
+ *          the record's chunk. Any thread may read and release such a shared record.
  * Memory:  records are copied in. Nothing is allocated before the first record, and chunks grow
- *          with use. A view is valid until its record is dropped, cut or cleared; a view of a
- *          shared record is valid while its chunk is held.
+ *          with use. A pointer to a cached record is valid until the record is dropped, cut or
+ *          cleared; a pointer to a shared record is valid while its chunk is held.
  * Limits:  the owner evicts the oldest records according to `memory`, which counts allocated bytes,
  *          not the bytes of records.
  */

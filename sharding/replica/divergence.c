@@ -66,9 +66,9 @@ bool sh_divergence_admits(struct sh_divergence *divergence, const struct sh_raft
 	if (divergence_elects_short_log(divergence, raft, head)) {
 		return false;
 	}
-	/* A replica whose committed log a leader (the rival) has contradicted ignores INSTALL and
-	 * REMOVED, which would discard that log. It also ignores the rival's elections, which would
-	 * never end, since the winner could commit nothing. */
+	/* `rival` is a leader whose log has contradicted this replica's committed entries, or 0.
+	 * With a rival, ignore INSTALL and REMOVED, which would discard the local log. Also ignore
+	 * the rival's elections, which would never end, since the winner could commit nothing. */
 	const uint64_t rival = atomic_load_explicit(&divergence->rival, memory_order_relaxed);
 	return rival == 0 || head->type == SH_MSG_APPEND ||
 	       (head->from != rival && head->type != SH_MSG_INSTALL &&

@@ -29,9 +29,9 @@ struct sh_divergence {
 	_Atomic uint64_t rival; /* the leader that has contradicted the committed log, or 0 */
 };
 
-/* Returns false if the replica must ignore the message. Sets `rival` if the message contradicts the
- * committed log. Clears `rival` once the replica has committed more, which shows that a leader
- * agrees with the replica. */
+/* Returns false if the replica must ignore the Raft message. If the message contradicts this
+ * replica's committed log, records its sender in divergence->rival. Clears that field once the
+ * replica has committed more, which shows that a leader agrees with the replica. */
 bool sh_divergence_admits(struct sh_divergence *divergence, const struct sh_raft *raft,
 	const struct sh_message *message);
 

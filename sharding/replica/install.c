@@ -27,14 +27,16 @@ enum install_state {
 
 struct sh_install {
 	enum install_state state;
-	uint64_t source;     /* id of the node that sends the records */
-	uint64_t target;     /* committed index that the install must at least reach */
-	uint64_t first;      /* first index of the incoming log */
-	uint64_t next;       /* next index to request; 0 means the source's first index */
-	uint64_t term;       /* term of the newest record received */
-	uint64_t request_id; /* echoed by the chunk, so that late responses are recognised */
+	uint64_t source; /* id of the node that sends the records */
+	uint64_t target; /* committed index that the install must at least reach */
+	uint64_t first;  /* first index of the incoming log */
+	uint64_t next;   /* next index to request; 0 means the source's first index */
+	uint64_t term;   /* term of the newest record received */
+	/* echoed in the CHUNK response, so that responses to earlier requests are recognised */
+	uint64_t request_id;
 	uint64_t retry_at;
-	uint64_t written; /* the install continues once this write is durable */
+	/* serial number of the disk write that must be durable before the install continues */
+	uint64_t written;
 	uint64_t end_term;
 	struct sh_raft_set set; /* in FINISHING: the membership at the end of the log */
 };
@@ -66,7 +68,8 @@ static void ask_next(struct sh_replica *replica)
 {
 	struct sh_install *in = replica->install;
 	in->state = FETCHING;
-	/* The write count makes the id unique within this install, and the time across installs. */
+	/* The write count makes the id unique within this install, and the timestamp makes it
+	 * unique across installs. */
 	in->request_id = replica->now << 20 | (replica->disk.written & 0xfffff);
 	install_ask(replica);
 }
@@ -245,8 +248,8 @@ static void send_chunk(struct sh_replica *replica, const struct sh_install_peer 
 			.index = serve->from,
 			.hint = replica->port->first(replica->arg),
 			.round = serve->request_id}};
-	/* The last chunk carries the term of its last record, so it must reach raft->floor: the
-	 * Raft core has forgotten the terms below that index. */
+	/* The last chunk carries the term of its last record, so that record must not be below
+	 * raft->floor, the compaction point: the Raft core has forgotten the terms below it. */
 	if (end >= serve->upto && end >= raft->floor &&
 		sh_raft_members_at(raft, end)->members.voters != 0) {
 		chunk.head.flags = SH_FLAG_LAST;

@@ -83,7 +83,7 @@ static size_t body_size(const struct sh_message *message, const uint64_t number[
 		size += pr_number_size(number[i]);
 	}
 	if (has_members(message)) {
-		/* The set takes at most 58 bytes, so its length takes one byte. */
+		/* The member list takes at most 58 bytes, so its length is a one-byte varint. */
 		size += 2 + 2u + 8u * message->set.members.count;
 	}
 	for (uint32_t i = 0; i < message->head.count; i++) {

@@ -29,7 +29,9 @@ struct sh_message {
 	struct sh_raft_message head;
 	uint32_t shard;
 	const struct rt_bytes *records; /* in APPEND and CHUNK: the head.count records */
-	struct sh_raft_set set;         /* in the last CHUNK: the membership in force at its end */
+	/* in the last CHUNK of a shard's transfer: the group's members as of that chunk's last
+	 * record */
+	struct sh_raft_set set;
 };
 
 size_t sh_message_size(const struct sh_message *message);

@@ -9,8 +9,8 @@
 
 static void add_confirmed(struct sh_reads *reads, struct sh_read read)
 {
-	/* Inserts the read after the confirmed reads. The two groups of unconfirmed reads that
-	 * follow each make space by moving their first read to their end. */
+	/* `items` holds three groups: confirmed reads, reads whose heartbeat round has begun, and
+	 * new reads. To grow the first group, each later group moves its first read to its end. */
 	reads->items[reads->count++] = reads->items[reads->asked];
 	reads->items[reads->asked++] = reads->items[reads->confirmed];
 	reads->items[reads->confirmed++] = read;

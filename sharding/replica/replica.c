@@ -90,7 +90,8 @@ static rt_err on_output(struct sh_replica *replica, const struct sh_out *out)
 	return RT_OK;
 }
 
-/* The queue is drained even if the core refused the input, which may still have raised the term. */
+/* The Raft core's outputs are handled even if it rejected the input (`err`), because a rejected
+ * input may still have raised the term. */
 rt_err sh_replica_pump(struct sh_replica *replica, rt_err err)
 {
 	struct sh_out out;
@@ -238,7 +239,9 @@ rt_err sh_replica_tick(struct sh_replica *replica, uint64_t now_ms)
 		return sh_replica_end(replica);
 	}
 	sh_install_tick(replica);
-	RT_TRY(sh_replica_stored(replica)); /* retries if the last call ran out of memory */
+	/* Tell the core again which entries are durable, in case the last attempt ran out of
+	 * memory. */
+	RT_TRY(sh_replica_stored(replica));
 	RT_TRY(sh_replica_pump(replica, sh_raft_tick(&replica->raft, replica->now)));
 	return replica_advance(replica, sh_sender_resume(replica));
 }

@@ -38,7 +38,7 @@ enum sh_replica_state {
 struct sh_replica_disk {
 	/* Numbers of the newest write, and of the newest durable write. */
 	uint64_t written, durable;
-	uint64_t hard; /* number of the newest write of term and vote */
+	uint64_t hard; /* sequence number of the newest disk write of Raft's term and vote */
 	/* Number of the write that records this node's removal from the group; 0 if it is durable
 	 * or there is none. */
 	uint64_t tombstone;
@@ -77,8 +77,8 @@ struct sh_reads {
 struct sh_replica {
 	struct sh_raft raft;
 	/* The group's initial members, which are in no log entry. A replica that restarts from the
-	 * first entry takes them from here. Empty once a membership entry below the floor has
-	 * replaced them. */
+	 * first entry takes them from here. Empty once a later membership entry has been compacted,
+	 * which makes them obsolete. */
 	struct sh_members first;
 	struct sh_out_queue *queue;
 	const struct sh_replica_port *port;
@@ -96,7 +96,8 @@ struct sh_replica {
 	uint64_t marked;       /* index of the newest restart marker */
 	uint64_t appended_at;  /* when the newest entry was written */
 	uint64_t known_leader; /* the leader that was last reported through the port */
-	uintptr_t ticket;      /* ticket of the newest read from the log */
+	/* serial number of the newest log read, by which its result is recognized */
+	uintptr_t ticket;
 
 	const struct rt_bytes *records; /* records of the message or proposal being handled */
 	struct sh_cache cache;
@@ -104,8 +105,8 @@ struct sh_replica {
 	struct sh_lag *lags;
 	struct sh_install_peer *serves;
 	struct sh_install *install;
-	/* An INSTALL or REMOVED message that waits while this log is compared with the leader's
-	 * (divergence.h), or NULL. Allocated with malloc. */
+	/* A Raft message of type INSTALL or REMOVED that is held back while this replica's log is
+	 * compared with the leader's (divergence.h), or NULL. Allocated with malloc. */
 	struct sh_raft_message *notice;
 	struct sh_reads reads;
 	uint64_t refused, installs; /* see sh_replica_stats */
@@ -136,7 +137,7 @@ RT_NODISCARD rt_err sh_replica_write_mark(struct sh_replica *replica, const stru
 /* Writes a restart marker for the core's current state. */
 RT_NODISCARD rt_err sh_replica_mark(struct sh_replica *replica);
 RT_NODISCARD rt_err sh_replica_write_hard(struct sh_replica *replica, uint64_t term, uint64_t vote);
-/* Writes the entries that the core has appended to its log. */
+/* Writes to disk the entries that the Raft state machine has appended to its log. */
 RT_NODISCARD rt_err sh_replica_append(struct sh_replica *replica, const struct sh_out *out);
 /* Tells the core which entries are durable. */
 RT_NODISCARD rt_err sh_replica_stored(struct sh_replica *replica);
@@ -177,7 +178,8 @@ void sh_install_tick(struct sh_replica *replica);
 uint64_t sh_install_next_timeout(const struct sh_replica *replica);
 RT_NODISCARD rt_err sh_install_chunk(struct sh_replica *replica, const struct sh_message *message);
 void sh_install_fetch(struct sh_replica *replica, const struct sh_raft_message *fetch);
-/* Completes a read for an install. Returns RT_E_NOTFOUND if no such read has this ticket. */
+/* Completes a read of the log that was started for a snapshot install. `ticket` identifies the read
+ * (struct sh_replica_read). Returns RT_E_NOTFOUND if no such read has this ticket. */
 RT_NODISCARD rt_err sh_install_read_done(struct sh_replica *replica, const void *ticket, rt_err err,
 	const struct rt_bytes *records, uint32_t count);
 /* Returns true if a peer is fetching the shard from this node, or was told to. The log must not be

@@ -127,8 +127,9 @@ rt_err sh_replica_append(struct sh_replica *replica, const struct sh_out *out)
 	return err;
 }
 
-/* Only the newest durable write is reported, since it covers the earlier writes. It stays in the
- * ring until the core has accepted the report. */
+/* Tells the Raft core which log writes have become durable. Only the newest of them is reported,
+ * since it covers the earlier writes. It stays in the ring buffer disk.stores until the core has
+ * accepted the report. */
 rt_err sh_replica_stored(struct sh_replica *replica)
 {
 	uint32_t done = 0;

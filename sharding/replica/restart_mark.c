@@ -162,8 +162,8 @@ static bool take_runs(struct rt_bytes *rest, const struct sh_mark *mark, struct 
 		}
 		last = runs[i];
 	}
-	/* No entry has term 0, so a marker that describes the log from index 1 must list a term
-	 * that begins there. */
+	/* Every log entry has a term above 0. So if the restart marker covers the log from index 1,
+	 * its first listed term must begin at index 1. */
 	return mark->floor > 0 || mark->mark == 0 || (mark->run_count > 0 && runs[0].first == 1);
 }
 

@@ -40,10 +40,12 @@ struct sh_mark {
 	struct sh_raft_set base;
 	/* The membership changes in the log after `floor` and up to `mark`, ascending. */
 	const struct sh_raft_set *sets;
-	/* The terms that begin in the log after `floor` and up to `mark`, ascending. */
+	/* The terms that begin in the log after index `floor` and up to index `mark`, each with its
+	 * first index, in ascending order. */
 	const struct sh_raft_run *runs;
 	uint32_t set_count, run_count;
-	void *memory; /* the allocation behind sets and runs, if the marker was decoded */
+	/* the allocation that `sets` and `runs` point into, if sh_mark_decode filled this struct */
+	void *memory;
 };
 
 #define SH_HARD_BYTES 16u
@@ -75,6 +77,7 @@ uint64_t sh_mark_term_at(const struct sh_mark *mark, uint64_t index);
 /* Returns true if the replica's stored Raft metadata shows that the log entry at `index` cannot
  * have the term `term`. */
 bool sh_mark_contradicts(struct ps_store *store, uint32_t shard, uint64_t index, uint64_t term);
-void sh_mark_clear(struct sh_mark *mark); /* frees the memory from sh_mark_decode */
+/* Frees the memory that sh_mark_decode has allocated for `mark`. */
+void sh_mark_clear(struct sh_mark *mark);
 
 #endif

@@ -20,9 +20,10 @@ struct sh_lag {
 	void *ticket; /* identifies the read in flight */
 	/* the value of replica->applied when the last log read for this peer began */
 	uint64_t applied;
-	/* The peer is less than one read (SH_PIECE_RECORDS) behind `applied`. It then gets all
-	 * later records from the cache, however many there are. With more reads it might never
-	 * catch up, because under load more records arrive during a read than the read returns. */
+	/* The peer is less than one log read (SH_PIECE_RECORDS) behind `applied`, so it gets all
+	 * later records from the cache, however many there are. If it kept being served by log
+	 * reads, it might never catch up: under load, more records arrive during a read than the
+	 * read returns. */
 	bool near;
 };
 
@@ -176,7 +177,8 @@ static uint32_t count_unchanged(const struct sh_replica *replica, uint64_t first
 	return i;
 }
 
-/* Copies the records into one allocation: the array of views, followed by their bytes. */
+/* Copies the records into one allocation: the array of struct rt_bytes, followed by the bytes that
+ * they point to. */
 static struct rt_bytes *copy_records(const struct rt_bytes *records, uint32_t count)
 {
 	size_t size = count * sizeof(*records);

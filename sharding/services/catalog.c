@@ -51,7 +51,7 @@ struct catalog_job {
 	bool stale;
 	const struct ac_type *const *types; /* the types that are left to declare */
 	size_t count;
-	struct rt_bytes by; /* name of the token that sent the hello */
+	struct rt_bytes by; /* name of the token with which the worker sent its Hello call */
 	uint64_t since_ms;  /* when the hello came */
 	/* all types have passed their checks, so their catalog entries may be written */
 	bool writing;
@@ -64,7 +64,9 @@ struct catalog_job {
 	/* the job's place in the queue that limits concurrent release checks; held from its first
 	 * check until the job ends */
 	struct sh_check_ticket ticket;
-	uint64_t entries; /* the catalog's length when the job chose its next step */
+	/* the number of catalog entries when the job chose its next step; its write fails if the
+	 * catalog has grown since */
+	uint64_t entries;
 	/* a release to enter into the catalog again, so that it becomes the shown one */
 	const struct ac_type *show;
 	const struct ac_type *drop;   /* a release to drop */
@@ -75,7 +77,8 @@ struct catalog_job {
 	 * last pass over the shards that achieved that. */
 	uint64_t fenced_at;
 	const Troupe__Work__Hello *hello;
-	struct sh_check check; /* the most recent check */
+	/* the job's latest check that a new release can read the stored data */
+	struct sh_check check;
 	const struct ac_release *checked_against;
 	enum sh_check_result result;
 	char why[SH_REJECTION_TEXT]; /* the reason, unless `result` is clean */
@@ -252,8 +255,9 @@ static void catalog_job_fenced(void *arg, enum sh_check_result result, const cha
 	}
 }
 
-/* Writes the job's next type to the catalog. If a built-in example has its name, first reserves the
- * name, and then stops every shard from serving the example (example_names.h). */
+/* Writes the job's next type to the catalog. If a built-in example uses the same type name, two
+ * steps come first: reserving the name, and stopping every shard from serving the example
+ * (example_names.h). */
 static void catalog_job_enter(struct catalog_job *job)
 {
 	const struct ac_type *type = job->types[0];
@@ -360,8 +364,9 @@ static bool catalog_job_may_check(struct catalog_job *job)
 	return err == RT_OK;
 }
 
-/* Starts to check that the job's next type can read what the release `before` has stored. `before`
- * is NULL for the first type of its name and encoding. Returns false if no check is needed. */
+/* Starts to check that the worker's next declared type, job->types[0], can read the data that the
+ * earlier release `before` has stored. `before` is NULL if no earlier release has the same type
+ * name and encoding. Returns false if no check is needed. */
 static bool catalog_job_check(struct catalog_job *job, const struct ac_type *before)
 {
 	const struct ac_type *type = job->types[0];
@@ -416,9 +421,9 @@ static void catalog_job_remember(struct catalog_job *job)
 	}
 }
 
-/* After a rollback, an older release runs and is shown to clients. It has written events that the
- * newest release may not read, so the new type is checked against it too. Returns false if that
- * check is done or not needed. */
+/* Checks a new release against the shown release too (the one whose commands clients see). After a
+ * rollback that is an older release, and it has written events that the newest release in the
+ * catalog may not read. Returns false if that check is done or not needed. */
 static bool catalog_job_check_shown(struct catalog_job *job, const struct ac_release *current)
 {
 	const struct ac_type *shown =
@@ -433,7 +438,8 @@ static bool catalog_job_check_shown(struct catalog_job *job, const struct ac_rel
 	return catalog_job_check(job, shown);
 }
 
-/* Starts the check against the current release. Returns false if no check is needed. */
+/* Starts the compatibility check of the new declaration against its type's current release. Returns
+ * false if no check is needed. */
 static bool catalog_job_check_current(
 	struct catalog_job *job, const struct ac_release *current, enum ac_catalog_state standing)
 {
@@ -444,8 +450,9 @@ static bool catalog_job_check_current(
 	return catalog_job_check(job, follows ? current->type : NULL);
 }
 
-/* Checks the job's next type, which is not in the catalog yet. Returns true if the type has passed.
- * Otherwise the job continues asynchronously, or has ended. */
+/* Checks whether the job's next declared type, which is not in the catalog yet, may be added.
+ * Returns true if the type has passed its release checks. Otherwise a check continues
+ * asynchronously, or the job has ended with an error. */
 static bool catalog_job_admit(struct catalog_job *job, enum ac_catalog_state standing)
 {
 	const struct ac_type *type = job->types[0];
@@ -475,7 +482,8 @@ static bool catalog_job_admit(struct catalog_job *job, enum ac_catalog_state sta
 	return false;
 }
 
-/* Skips the types that are already in the catalog, and returns the state of the next type. */
+/* Advances the job past the types that are already in the catalog. Returns the catalog state of the
+ * first remaining type, or AC_CATALOG_SHOWN if none remains. */
 static enum ac_catalog_state catalog_job_advance(struct catalog_job *job)
 {
 	for (; job->count > 0; job->count--, job->types++) {

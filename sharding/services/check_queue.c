@@ -62,7 +62,7 @@ void sh_check_queue_leave(struct sh_check_queue *queue, struct sh_check_ticket *
 	}
 	*at = ticket->next;
 	ticket->running = false;
-	/* Reverse the waiting list, so that the oldest ticket is retried first. */
+	/* The waiting list has the newest check first. Reverse it, to retry the oldest first. */
 	struct sh_check_ticket *oldest = NULL, *each;
 	while ((each = queue->waiting) != NULL) {
 		queue->waiting = each->next;

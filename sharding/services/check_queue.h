@@ -19,13 +19,14 @@
 
 #define SH_CHECKS_MAX       8u
 #define SH_CHECKS_PER_TOKEN 2u
-/* Maximum waiting checks per token; all callers without a token share one such limit. */
+/* The most release checks that may wait for one token. All callers without a token share one such
+ * limit. */
 #define SH_CHECKS_WAITING   256u
 
 struct sh_check_ticket {
 	const void *declaration;
 	struct rt_bytes by; /* name of the caller's token; empty if the node requires no tokens */
-	/* Called when a waiting ticket may try sh_check_queue_enter again. */
+	/* Called when this queued request to check a release may try sh_check_queue_enter again. */
 	void (*retry)(struct sh_check_ticket *ticket);
 	struct sh_check_ticket *next;
 	bool running;

@@ -115,7 +115,8 @@ static const Troupe__Find__Hit *entities_head(const struct sh_fanout_part *part)
 	return part->taken < found->n_hits ? found->hits[part->taken] : NULL;
 }
 
-/* Returns the part with the lowest id that is not in the page yet, or NULL. */
+/* Returns the shard's response (part) whose next hit, the first that is not in the page yet, has
+ * the lowest entity id. Returns NULL if no hits are left. */
 static struct sh_fanout_part *entities_first(const struct entities_page *page)
 {
 	struct sh_fanout_part *first = NULL;
@@ -207,7 +208,8 @@ static void entities_begin(void *arg, bool sure)
 		entities_end(page);
 		return;
 	}
-	/* Ids are spread by a hash, so a shard hardly ever holds more of a page than this. */
+	/* A hash spreads the ids over the shards, so one shard hardly ever holds more of a page's
+	 * ids than twice its even share plus some slack. */
 	page->share = 2 * page->request.limit / shards + SHARE_SLACK;
 	page->share = page->share < page->request.limit ? page->share : page->request.limit;
 	const struct pr_call in = {.kind = TROUPE__KIND__KIND_QUERY,

@@ -16,8 +16,8 @@ rt_err sh_node_open_features(struct sh_node *node, struct rt_errinfo *info)
 	if (level != SH_NO_TABLE) {
 		ac_features_raise(node->registry, level);
 	} else if (node->self.founder) {
-		/* The node will found a cluster, and serves commands before it gets a cluster
-		 * table, so it starts at this build's level. */
+		/* The node will found a cluster, and serves commands before it gets a cluster table
+		 * with a feature level. So it starts at the highest feature level of this build. */
 		ac_features_raise(node->registry, AC_FEATURE_LEVEL);
 	}
 	return RT_OK;

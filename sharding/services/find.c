@@ -22,8 +22,10 @@
 
 #define STEP_LOOKS  262144u /* records to scan per step, over all shards */
 #define LEAST_LOOKS 64u     /* minimum records to scan per shard */
-#define READS_MAX   4u      /* concurrent local text searches; feeds share the read queue */
-#define PATIENCE_MS 3000u   /* timeout of a search at another node */
+/* The most local shards that one text search reads at once. It is low because feeds use the same
+ * queue of disk reads. */
+#define READS_MAX   4u
+#define PATIENCE_MS 3000u /* timeout of a search at another node */
 #define FROM_END    UINT64_MAX
 
 struct part {

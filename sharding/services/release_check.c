@@ -36,7 +36,8 @@ struct search {
 	struct ac_call call; /* must be first: cast to the search */
 	struct sh_node *node;
 	struct sh_check check;
-	const Troupe__Work__Type *declared; /* declaration of the type that is searched */
+	/* declaration of the type whose stored events and commands are searched */
+	const Troupe__Work__Type *declared;
 	uint64_t end_ms;
 	struct rt_bytes payload; /* payload of the current call; malloc'd */
 	size_t listing;
@@ -44,8 +45,8 @@ struct search {
 	 * (example_names.h) */
 	uint32_t fenced;
 	char pid[PR_TYPE_MAX + 16];
-	/* Messages that the new release may misread; `events` is indexed like the events of
-	 * `before`. */
+	/* The events and commands that the new release may misread. `events` has one flag for each
+	 * event of the earlier release, check.before. */
 	bool events[MESSAGES_MAX];
 	char *commands[MESSAGES_MAX];
 	size_t event_count, command_count;
@@ -131,7 +132,8 @@ static bool search_item(struct search *search, const Troupe__Timers__Item *item)
 		.json = true,
 		.partial = item->url[0] != '\0'};
 	struct ac_misread why;
-	/* Check the item's type, because a node that does not know the filter lists all items. */
+	/* Skip the timers, schedules and effects of other aggregate types: a node that does not
+	 * support the request's type filter lists them too. */
 	if (strncmp(item->entity, search->declared->name, size) != 0 || item->entity[size] != '/' ||
 		!ac_schema_breaks(search->check.reader, search->check.before, &message, &why)) {
 		return false;

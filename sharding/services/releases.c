@@ -14,7 +14,8 @@ struct request {
 	struct sh_node *node;
 	struct ac_call *call;
 	char type[PR_TYPE_MAX + 1];
-	json_int_t first, last; /* release numbers; 0 drops all releases, and so the type */
+	/* the range of release numbers to drop; `first` 0 drops all releases, and so the type */
+	json_int_t first, last;
 	int force;
 	const struct ac_release *next;
 	uint32_t dropped;
@@ -117,8 +118,8 @@ static void request_go_on(struct request *request)
 		check.goal = SH_CHECK_MISREAD;
 		check.reader = stays->type;
 	}
-	/* Releases with different encodings need no check, because a type changes its encoding only
-	 * while it has no events. */
+	/* Skip the check if one release uses protobuf and the other JSON, because a type changes
+	 * its encoding only while it has no events. */
 	if (request->force ||
 		(stays == NULL ? request->dropped > 0
 			       : ac_type_declaration(stays->type)->protobuf !=

@@ -36,7 +36,9 @@
 #define PAGE_BYTES  (128u * 1024u)
 
 struct listing {
-	struct ac_call registry; /* must be first: cast to the listing */
+	/* The call that reads the registry of consumers. It must be first, because its address is
+	 * cast to this struct. */
+	struct ac_call registry;
 	struct sh_node *node;
 	struct ac_call *call;
 	Troupe__Runs__Ask *ask;
@@ -244,8 +246,9 @@ static void listing_continue(struct listing *listing)
 
 /* ---- the beginning ---- */
 
-/* Sets the cursor from `after`, once the names are known, and begins the first round. If the
- * cursor's process manager has been removed meanwhile, the listing continues with the next one. */
+/* Once the process managers' names are known, sets the cursor from the request's field `after`, and
+ * sends the first calls to the shards. If the cursor's process manager has been removed meanwhile,
+ * the listing continues with the next one. */
 static void listing_begin(struct listing *listing)
 {
 	char *text = listing->ask->after, *slash = strchr(text, '/'), *end = NULL;

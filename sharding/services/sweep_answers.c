@@ -1,11 +1,13 @@
 /*
- * sweep_answers.c - finds out, for a sweep, which commands of runs will not be sent again.
+ * sweep_answers.c - finds out, for a sweep, which commands of process managers' runs will not be
+ * sent again.
  *
- * The job first asks all shards for their committed offsets (Start.committed of
- * proto/sweeps.proto). For each process manager with runs, it then asks up to which triggering
- * event each shard's runs have stored the outcomes of their commands (Process.answered). The order
- * matters: a waiting run may send a command at any time after the second query. A value that a shard
- * does not report stays 0, so that the sweep keeps more.
+ * The sweep's job first asks all shards for their committed offsets (Start.committed of
+ * proto/sweeps.proto). Then, for each process manager with runs, it asks each shard for the offset
+ * up to which the runs that events triggered have stored their commands' outcomes
+ * (Process.answered). The offsets must be read first, because a waiting run may send a new command
+ * at any time after the second query. A value that a shard does not report stays 0, so that the
+ * sweep keeps more records.
  */
 #include <stdio.h>
 

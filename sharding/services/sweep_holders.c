@@ -1,6 +1,6 @@
-/* sweep_holders.c - collects, for the leaders, what keeps a sweep from removing records: the
- * schedules, and the consumers with their positions. A position only advances, so a stale position
- * does no harm. */
+/* sweep_holders.c - collects what keeps a sweep from removing records, to be sent to the shards'
+ * leaders: the schedules, and the consumers with their positions. A position only advances, so a
+ * stale position does no harm. */
 #include <stdio.h>
 
 #include "actors/call/owners.h"
@@ -90,14 +90,16 @@ static void sweep_job_read_checkpoint(struct sh_sweep_job *job)
 	}
 }
 
-/* Adds a registered consumer to the sweep. A rollback may bring back an older release, so a process
- * manager counts as following every event that any of its releases follows. */
+/* Adds a registered consumer to the list of consumers that the sweep must take into account. A
+ * rollback may bring back an older release, so a process manager counts as following every event
+ * that any of its releases follows. */
 static void sweep_job_add_registered(
 	struct sh_sweep_job *job, const Troupe__Consumer__Registration *entry)
 {
 	const Troupe__Consumer__Release *first = entry->releases[0];
-	/* Ignore the tag of a projection or a subscription. The log of removals has no tags, so
-	 * such a consumer would stop even for the removal of an event that its tag excludes. */
+	/* Ignore the tag filter of a projection or a subscription. The log of removals has no tags,
+	 * so such a consumer would stop even for the removal of an event that its filter
+	 * excludes. */
 	const bool has_tag =
 		!entry->projection || ac_registration_is_outlet(entry) || !sh_sweep_job_logs(job);
 	bool same = true;
@@ -130,9 +132,10 @@ static void sweep_job_add_registered(
 	}
 }
 
-/* Returns the position of `listed` if it is the same consumer as `process`, and otherwise "". For a
- * subscription this is the current position, not the saved one, since what it has received stays
- * delivered even if a crash resets the position. */
+/* Returns the feed position of `listed`, an entry in the list of consumers, if it is the same
+ * consumer as `process`, and otherwise "". For a subscription this is the current position, not the
+ * saved one: the events that it has received stay delivered, even if a crash resets its
+ * position. */
 static const char *sweep_position_in(
 	const Troupe__Sweeps__Process *process, const Troupe__Consumers__Consumer *listed)
 {

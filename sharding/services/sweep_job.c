@@ -165,8 +165,9 @@ static void sweep_part_answered(void *owner, const struct ac_call *call)
 	}
 }
 
-/* Starts the sweep of the meta group. ac_stored_kinds says which of its entities are compacted. The
- * audit log gets the operator's retention rule, if there is one. */
+/* Starts the sweep of the meta group. ac_stored_kinds says which of its entities restate their
+ * state in a Carry command, so that their older events expire. The audit log is swept by the
+ * operator's retention rule for it, if there is one. */
 static void sweep_job_ask_meta_group(
 	struct sh_sweep_job *job, struct sh_sweep_part *part, struct pr_call in)
 {

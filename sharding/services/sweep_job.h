@@ -44,8 +44,9 @@ struct sh_sweep_progress {
 struct sh_sweep_job {
 	struct sh_sweeps *sweeps;
 	struct ac_call *call; /* NULL if the coordinator has started the job */
-	/* For a job without a call: the pointer to clear when the job is freed, and the callback
-	 * that runs once all leaders have responded. The callback must eventually free the job. */
+	/* For a job that the coordinator started: `slot` is a pointer to this job, which is set to
+	 * NULL when the job is freed. `reported` runs once all shards' leaders have responded, and
+	 * must eventually free the job. */
 	struct sh_sweep_job **slot;
 	void (*reported)(struct sh_sweep_job *job, bool has_ended);
 	struct sh_sweep_progress *progress; /* may be NULL */
@@ -57,13 +58,15 @@ struct sh_sweep_job {
 	Troupe__Sweeps__Start *given; /* the caller's request, if the command starts a sweep */
 	Troupe__Sweeps__Start start;  /* the request that is sent to the leaders */
 	struct ac_catalog_read catalog;
-	const Troupe__Consumer__Table *table; /* the table that was read last */
+	/* the meta group's key-value table that the job read last */
+	const Troupe__Consumer__Table *table;
 	/* the deleted entities whose personal fields in other entities the job erases */
 	const Troupe__Consumer__Table *owners;
 	/* Loop cursor: the index of the next row of `owners`, or of the next aggregate type. */
 	size_t next;
 	size_t process_cap, scheduled_cap;
-	size_t checkpoints; /* index in start.processes of the next checkpoint to read */
+	/* index in start.processes of the next process manager whose checkpoint is to be read */
+	size_t checkpoints;
 	/* For the query Removals: the number of deleted entities whose personal fields in other
 	 * entities are still to be erased. */
 	uint64_t owner_count;
@@ -105,9 +108,10 @@ struct sh_sweep_job *sh_sweep_job_new(struct sh_sweeps *sweeps, struct ac_call *
 void sh_sweep_job_free(struct sh_sweep_job *job);
 /* Ends the job with the error of one of its own calls. */
 void sh_sweep_job_fail(struct sh_sweep_job *job, const struct ac_call *failed);
-/* The results of these functions live as long as the job. The two that unpack return NULL for a
- * malformed message or a failed call. sh_sweep_job_state returns the state that a query has read; on
- * an error it ends the job and returns NULL. */
+/* The next five functions return memory that lives as long as the job. sh_sweep_job_unpack and
+ * sh_sweep_job_unpack_reply return NULL for a malformed message or a failed call.
+ * sh_sweep_job_state returns the entity state that `call` has read; on an error it ends the job and
+ * returns NULL. */
 void *sh_sweep_job_alloc(struct sh_sweep_job *job, size_t size);
 char *sh_sweep_job_copy(struct sh_sweep_job *job, struct rt_bytes text);
 void *sh_sweep_job_unpack(struct sh_sweep_job *job, const ProtobufCMessageDescriptor *descriptor,

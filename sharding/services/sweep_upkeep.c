@@ -1,5 +1,6 @@
 /* sweep_upkeep.c - the jobs that the coordinator starts by itself: the daily sweep, erasing the
- * fields that belong to deleted owners, and storing the personal-field markers of its C modules. */
+ * personal fields that belong to a deleted entity from other entities, and storing which fields the
+ * C modules on its node mark as personal. */
 #include "actors/catalog/declared.h"
 #include "actors/catalog/personal.h"
 #include "runtime/base/backoff.h"
@@ -139,9 +140,10 @@ static bool owners_are_declared(const struct ac_registry *registry)
 	return are;
 }
 
-/* Reads the table of deleted entities whose personal fields (those marked `with_entity`) are still
- * to be erased, when it may have changed. It is also read after each daily sweep, in case only an
- * older release declares such a field. */
+/* A personal field marked `with_entity` is erased when the entity that owns it is deleted. This
+ * function reads the table of deleted owners that still await that erasure, whenever the table may
+ * have changed. It also reads the table after each daily sweep, in case only an older release
+ * declares such a field. */
 static void owners_tick(struct sh_sweeps *sweeps, uint64_t now_ms)
 {
 	const struct sh_node *node = sweeps->node;

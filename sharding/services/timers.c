@@ -29,7 +29,8 @@ static Troupe__Timers__Missed *fanout_explain(struct ac_call *call, uint32_t sha
 		   rt_bytes_has_prefix(out->error, "field state: expected") ||
 		   rt_bytes_has_prefix(out->error, "field entity: expected") ||
 		   rt_bytes_has_prefix(out->error, "field name: expected")) {
-		/* This node has validated the fields, so only an older leader rejects a field. */
+		/* This node has validated the request, so a leader that rejects it must run an
+		 * older release. */
 		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE,
 			"the leader of shard %u runs an older release of Troupe", shard);
 	}

@@ -19,9 +19,12 @@
 #include "sharding/node/node_core.h"
 
 #define SLICE_BYTES  (16u << 20)
-#define PAUSE_FACTOR 4u /* pause as a multiple of a slice's duration, while serving commands */
+/* While the node serves commands, the pause after counting one slice of records is this many times
+ * as long as the counting took. */
+#define PAUSE_FACTOR 4u
 #define PAUSE_MAX_MS 1000u
-#define ABANDONED_MS 2000u /* after this long without a call, the next call begins a new pass */
+/* after this long without a call, the next call starts a new pass of counting the logs */
+#define ABANDONED_MS 2000u
 
 struct sh_usage {
 	struct ps_job job; /* must be first: cast to the struct */
@@ -190,7 +193,8 @@ struct sh_usage *sh_usage_new(struct sh_node *node)
 	rt_timer_init(&usage->timer, usage_read);
 	usage->node = node;
 	usage->counts = ps_usage_new(node->store);
-	usage->complete = true; /* so that the first call begins a pass */
+	/* so that the first call starts a new pass that counts the logs' records */
+	usage->complete = true;
 	return usage;
 }
 

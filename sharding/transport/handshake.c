@@ -23,7 +23,7 @@ enum {
 	F_IDENTITY,
 	F_PROOF,
 	F_FEATURE_LEVEL,
-	F_STAMP, /* the first field whose tag takes two bytes */
+	F_STAMP, /* the first field whose protobuf tag takes two bytes */
 	FIELDS
 };
 

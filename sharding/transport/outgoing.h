@@ -39,8 +39,9 @@ enum sh_frame_kind {
 	SH_FRAME_CLOCK,     /* the sender's wall clock (region_time.c) */
 	/* A troupe.cluster.ClusterTable of which only the members are used (member_gossip.c). */
 	SH_FRAME_MEMBERS,
-	SH_FRAME_SCRUB,      /* a request for a hash, or its response (scrub_compare.c) */
-	SH_FRAME_STAMP,      /* the sender's stamp: its store's progress (copies.h) */
+	SH_FRAME_SCRUB, /* a request for a hash, or its response (scrub_compare.c) */
+	/* how far the sender's store has advanced, for detecting old copies of it (copies.h) */
+	SH_FRAME_STAMP,
 	SH_FRAME_REPAIR = 20 /* a request for records of a log, or its response (repair.c) */
 };
 

@@ -1,5 +1,6 @@
-/* relay.c - finds a route around a broken link by probing, and wraps the frames that take it. Time
- * is counted in ticks, so that a process which was paused does not time out its routes. */
+/* relay.c - when the link to a node is broken, probes for a third node that can forward frames to
+ * it, and adds a header to those frames. Time is counted in ticks, so that a process which was
+ * paused does not time out its routes. */
 #include "sharding/transport/relay.h"
 
 #include <inttypes.h>
@@ -10,8 +11,9 @@
 #include "runtime/base/assert.h"
 #include "runtime/base/log.h"
 
-#define WAYS_MAX       2048u /* as many nodes as a transport can know */
-#define ANSWERED_TICKS 3u    /* delay before relaying, so a starting node connects directly first */
+/* most routes to other nodes (struct way): one for each node that a transport can know */
+#define WAYS_MAX       2048u
+#define ANSWERED_TICKS 3u /* delay before relaying, so a starting node connects directly first */
 #define SILENT_TICKS   8u
 
 /* The header of a wrapped frame is MARK, the kind, then `from`, `to` and `instance` as u64, little
@@ -24,14 +26,18 @@ enum kind {
 	ANSWER
 };
 
-/* The route to a member that has been unreachable at some time. */
+/* How this node relays frames through a third node to a member that it could not reach directly at
+ * some time. */
 struct way {
 	uint64_t node;
 	_Atomic uint64_t via; /* the node that frames go through; 0 if they are not relayed */
-	uint64_t candidate;   /* the node that probe responses come through, or 0 */
-	uint64_t instance;    /* id of the process that responds */
-	uint32_t turn;        /* selects the node to probe through while there is no candidate */
-	uint32_t answered, silent; /* ticks with a response, and ticks since the last one */
+	/* the intermediate node through which `node` responds to probes, or 0 */
+	uint64_t candidate;
+	uint64_t instance; /* id of the trouped process that answers the probes sent to `node` */
+	/* while `candidate` is 0: selects which other node relays the next probe */
+	uint32_t turn;
+	/* ticks in which a probe got a response, and ticks since the last response */
+	uint32_t answered, silent;
 };
 
 struct sh_relay {

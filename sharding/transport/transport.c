@@ -345,7 +345,8 @@ static void transport_run(void *arg)
 	uv_mutex_lock(&transport->io_lock);
 	transport->changed = true;
 	while (!atomic_load(&transport->stopping)) {
-		/* If only frames have arrived, the connections need no check. */
+		/* Check the connections only after a change of state or when a timeout is due, not
+		 * for each frame. */
 		if (transport->changed || now >= transport->due) {
 			transport->changed = false;
 			transport_step(transport, now);

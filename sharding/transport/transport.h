@@ -42,7 +42,8 @@ struct sh_transport;
 struct sh_identity {
 	char cluster[33]; /* cluster id, as 32 hexadecimal digits */
 	uint64_t node;    /* node id, from 1 */
-	/* Random key of the node's data directory, as recorded in the cluster table. */
+	/* Random key that identifies the node's data directory, as recorded in the coordinator's
+	 * table of members. */
 	char key[33];
 	uint64_t instance;      /* random id of the node's process */
 	uint64_t incarnation;   /* how many times a node has opened this data directory */
@@ -158,13 +159,14 @@ RT_NODISCARD rt_err sh_transport_send(
 RT_NODISCARD rt_err sh_transport_send_compressed(
 	struct sh_transport *transport, uint64_t node, enum sh_lane lane, struct rt_bytes frame);
 bool sh_transport_up(const struct sh_transport *transport, uint64_t node);
-/* Returns true if the last handshake with the node ended in a refusal by either side, or if another
- * of its processes is connected. Only the port's callbacks may call it. */
+/* Returns true if the last handshake with the node ended in a refusal by either side, or if the
+ * connected process of that node is not `instance`. Only the transport's callbacks may call it. */
 bool sh_transport_rejects(const struct sh_transport *transport, uint64_t node, uint64_t instance);
 
 struct sh_damaged_frames {
 	uint64_t count;
-	uint64_t from, at_ms; /* sender and arrival (rt_clock_now_ms) of the last such frame */
+	/* sender and arrival time (rt_clock_now_ms) of the last frame with a wrong checksum */
+	uint64_t from, at_ms;
 };
 /* Returns the count of frames with a wrong checksum. Each such frame has closed its connection. */
 struct sh_damaged_frames sh_transport_damaged_frames(const struct sh_transport *transport);

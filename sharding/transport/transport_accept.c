@@ -20,7 +20,8 @@
  * Callers from the addresses of known nodes have a separate share. */
 #define CALLERS_SHARE    8u
 #define STEP_NS_MAX      (5u * RT_NS_PER_MS)
-/* Burst allowance of TLS handshakes: how far tls_debt_ns may lie in the future. */
+/* Burst allowance of TLS handshakes. Each handshake pushes the time tls_debt_ns further ahead, in
+ * proportion to its cost; this is how far that time may lie in the future. */
 #define CALLERS_AHEAD_NS (1000u * RT_NS_PER_MS)
 
 void sh_inbound_release(struct sh_inbound *inbound)
@@ -346,8 +347,8 @@ static void inbound_greet(struct sh_inbound *inbound, uint64_t now)
 	if (costs) {
 		uint64_t *tls_debt_ns = &inbound->transport->tls_debt_ns[inbound->known_address];
 		uint64_t cost_ns = rt_clock_now_ns() - began_ns;
-		/* Cap the time charged to the handshake: any more was a wait for a CPU, or a
-		 * stopped process. */
+		/* Cap the time that counts against the share for TLS handshakes: any more was spent
+		 * waiting for a CPU, or while the process was suspended. */
 		cost_ns = cost_ns < STEP_NS_MAX ? cost_ns : STEP_NS_MAX;
 		*tls_debt_ns = (*tls_debt_ns > began_ns ? *tls_debt_ns : began_ns) +
 			       CALLERS_SHARE * cost_ns;
@@ -370,7 +371,8 @@ static void inbound_on_ready(struct sh_watch *watch, uint32_t events, uint64_t n
 void sh_inbound_step(struct sh_inbound *inbound, uint64_t now)
 {
 	if (inbound->state == SH_INBOUND_HELD) {
-		/* Repeat all checks: the node may have been removed meanwhile. */
+		/* This connection waits while another process has the same node id. Repeat all
+		 * checks: the node may have been removed from the cluster meanwhile. */
 		inbound_authorize(inbound, now);
 	}
 	if (inbound->state == SH_INBOUND_OPEN) {

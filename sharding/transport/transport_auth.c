@@ -77,8 +77,8 @@ rt_err sh_auth_recv(struct sh_watch *watch, uint8_t *buffer, size_t *have, struc
 	return err;
 }
 
-/* Returns a URL that identifies the node in a message. A node that serves no clients yet has no
- * client URL. */
+/* Returns the URL by which an error text names the node: its URL for clients or, if it serves no
+ * clients yet, its URL for other nodes. */
 static const char *auth_place_of(const struct sh_identity *who)
 {
 	if (who->rpc != NULL && who->rpc[0] != '\0') {

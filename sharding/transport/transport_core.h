@@ -58,7 +58,9 @@ struct sh_watch {
 	void (*ready)(struct sh_watch *watch, uint32_t events, uint64_t now);
 	int fd; /* negative if there is no socket */
 	bool on;
-	bool in_intake;            /* registered in the intake's epoll set, not the I/O thread's */
+	/* registered in the epoll set that a shard thread may poll (transport_intake.c), not in the
+	 * I/O thread's */
+	bool in_intake;
 	struct rt_tls_stream *tls; /* NULL for a plain connection */
 };
 
@@ -130,7 +132,8 @@ struct sh_inbound {
 	struct sh_watch watch;   /* must be first, so that a watch can be cast to its connection */
 	struct sh_inbound *next; /* in the order they were accepted */
 	struct sh_transport *transport;
-	struct sh_remote *remote; /* set while the connection is open */
+	/* the state of the node at the other end; set while the connection is open */
+	struct sh_remote *remote;
 	enum sh_inbound_state state;
 	uint64_t deadline, greeted; /* times in ms */
 	uint64_t heard, ponged;     /* times in ms */
@@ -146,8 +149,9 @@ struct sh_inbound {
 	bool closed;     /* once set, do not use the transport: it may have been freed */
 	bool paused;
 
-	_Atomic bool resume;         /* enough frames were released to resume reading */
-	_Atomic uint64_t unreleased; /* bytes of delivered frames that are not released yet */
+	_Atomic bool resume; /* enough frames were released to resume reading */
+	/* bytes of the frames that were passed to the receiver, and that it has not released yet */
+	_Atomic uint64_t unreleased;
 	_Atomic uint32_t references; /* one for the transport, and one for each unreleased frame */
 };
 
@@ -173,7 +177,8 @@ struct sh_note {
 };
 
 struct sh_intake {
-	/* An epoll set. The I/O thread polls it, unless sh_transport_lend has handed that over. */
+	/* An epoll set of incoming connections. The I/O thread polls it, unless the caller of
+	 * sh_transport_lend has taken over the polling. */
 	struct sh_watch watch;
 	bool more; /* a read filled its buffer, so more may be waiting */
 	_Atomic bool lent;
@@ -298,7 +303,8 @@ void sh_outbound_close(struct sh_outbound *outbound);
 void sh_outbound_retry_now(struct sh_outbound *outbound);
 
 /* ---- transport_recv.c ---- */
-/* Starts reading frames from a connection that has been sent a welcome. */
+/* Starts reading frames from an inbound connection whose handshake this node has accepted by
+ * sending a welcome (handshake.h). */
 void sh_inbound_open(struct sh_inbound *inbound, uint64_t now);
 void sh_inbound_receive(struct sh_inbound *inbound, uint64_t now);
 void sh_inbound_tick(struct sh_inbound *inbound, uint64_t now);

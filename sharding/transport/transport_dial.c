@@ -122,7 +122,8 @@ static void dial_refused(
 	outbound_fail(outbound, refusal->text, now);
 }
 
-/* Replaces the watched socket with `fd`, and enters the attempt's next state. */
+/* Moves a connection attempt to `state`: closes the descriptor that it has polled so far, and polls
+ * `fd` for `events` instead. Returns false if `fd` is negative or cannot be polled. */
 static bool outbound_wait_for(struct sh_outbound *outbound, int fd, enum sh_dial_state state,
 	uint32_t events, uint64_t deadline)
 {
@@ -181,7 +182,8 @@ static void outbound_greet(struct sh_outbound *outbound, uint64_t now)
 		return;
 	}
 	outbound->state = SH_DIAL_HELLO_SENT;
-	/* The other side may take a while to see that an earlier process of this node is gone. */
+	/* If this node has restarted, the peer responds only once it has noticed that the old
+	 * process is gone, so allow time for that. */
 	outbound->deadline = now + SH_HANDSHAKE_MS + transport->silence;
 	transport->changed = true;
 	(void)sh_watch_want(transport, &outbound->watch, EPOLLIN);

@@ -62,8 +62,8 @@ static bool inbound_has_checksums(const struct sh_inbound *inbound)
 	return inbound->hello->version_max >= SH_VERSION_CHECKSUMS;
 }
 
-/* Counts a damaged frame, and returns the reason for closing the connection. As with any broken
- * connection, only messages are lost. */
+/* Counts a frame with a wrong checksum, and returns the reason for closing the connection. Closing
+ * it is safe: as with any broken connection, only the messages in flight are lost. */
 static const char *inbound_note_damage(const struct sh_inbound *inbound)
 {
 	struct sh_transport *transport = inbound->transport;
@@ -81,7 +81,9 @@ struct sh_damaged_frames sh_transport_damaged_frames(const struct sh_transport *
 	return (struct sh_damaged_frames){count, transport->damaged_from, transport->damaged_ms};
 }
 
-/* Takes ownership of the box. Sets *why if the connection must be closed. */
+/* Verifies and decompresses a received frame, and passes it to the port's `receive`. Takes
+ * ownership of `box`, the allocation that holds the frame. Sets *why if the connection must be
+ * closed. */
 static void inbound_deliver(struct sh_box *box, const char **why)
 {
 	struct sh_inbound *inbound = box->inbound;
@@ -308,8 +310,8 @@ void sh_inbound_receive(struct sh_inbound *inbound, uint64_t now)
 		inbound->transport->intake.more |= more;
 		return;
 	}
-	/* The CALL lane closes with the RAFT lane, so first read the responses that have
-	 * arrived. */
+	/* Closing a peer's Raft connection also closes its connection for calls (the CALL lane), so
+	 * first read the responses that have arrived on that one. */
 	struct sh_inbound *calls = inbound->remote->inbound[SH_LANE_CALL];
 	more = inbound->hello->lane == SH_LANE_RAFT && calls != NULL;
 	while (more && calls->watch.on) {

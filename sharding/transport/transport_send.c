@@ -67,7 +67,8 @@ static rt_err queue_put(struct sh_outbound *outbound, struct rt_bytes head, stru
 	return RT_OK;
 }
 
-/* Inserts a ping at the next chunk boundary, which is always a frame boundary too. */
+/* Inserts a ping into the chunks being sent: at the front, or after the first chunk if that is
+ * partly sent. Chunks hold whole frames, so the ping never splits a frame. */
 static void flight_ping(struct sh_outbound *outbound)
 {
 	struct sh_chunk *ping = chunk_new(SH_LENGTH);
@@ -83,8 +84,9 @@ static void flight_ping(struct sh_outbound *outbound)
 	outbound->ping = false;
 }
 
-/* Moves the queue into `flight` if that is empty, and adds a pending ping. Returns false if nothing
- * is left to send. The sending thread calls it with the lock held. */
+/* Moves the queued chunks into `flight`, the list of chunks being written, if that list is empty.
+ * Also adds a ping if one was requested. Returns false if nothing is left to send. The sending
+ * thread calls it with the lock held. */
 static bool flight_load(struct sh_outbound *outbound)
 {
 	if (outbound->flight == NULL) {

@@ -74,8 +74,8 @@ struct ac_cause_wait *ac_causes_waiting_in(const struct ac_causes *causes, uint3
 	return wait != NULL && causes_is_lacking(causes, wait->awaited) ? wait : NULL;
 }
 
-/* Returns the waiting record that blocks the cause that `wait` lacks, or NULL. The blocker is the
- * cause itself, or an earlier record of the cause's shard. */
+/* `wait` is a record that waits for its cause in another shard. Returns the record at which that
+ * shard is itself waiting, if that is the cause or an earlier record. Otherwise returns NULL. */
 static struct ac_cause_wait *causes_blocker_of(
 	const struct ac_causes *causes, const struct ac_cause_wait *wait)
 {
@@ -83,9 +83,10 @@ static struct ac_cause_wait *causes_blocker_of(
 	return blocker != NULL && blocker->place.offset <= wait->awaited.offset ? blocker : NULL;
 }
 
-/* Returns true if `a` is more likely than `b` to have named a future event as its cause: `a` is
- * older or, within the same millisecond, its cause is further ahead. All processes that share a
- * view must reach the same result. */
+/* Picks where to break a cycle of waiting records. Returns true if `a` is more likely than `b` to
+ * have named a future event as its cause: `a` is older or, within the same millisecond, its cause
+ * lies further ahead in the cause's shard. All processes that share a view must reach the same
+ * result. */
 static bool causes_is_more_suspect(const struct ac_causes *causes, const struct ac_cause_wait *a,
 	const struct ac_cause_wait *b)
 {

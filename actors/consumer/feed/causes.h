@@ -67,7 +67,8 @@ struct ac_cause_wait ac_cause_wait_begin(struct pr_shard_offset place, uint64_t 
 /* Stops the record from waiting for any of its causes, for an operator's `skip`. */
 void ac_cause_wait_skip(struct ac_cause_wait *wait);
 
-/* Returns true if the record may be applied. Otherwise wait->awaited is the cause that it lacks. */
+/* Returns true if the record need not wait for any of its causes, and so may be applied. Otherwise
+ * wait->awaited is the cause that it waits for. */
 bool ac_causes_met(const struct ac_causes *causes, struct ac_cause_wait *wait,
 	struct rt_bytes depends_on, uint32_t limit_ms);
 /* Returns the wait state of the shard's next record if that record lacks a cause, or else NULL. */

@@ -26,8 +26,10 @@ struct ac_projection_feed_request {
 	/* Read only events of these aggregate types (a NULL-terminated list). NULL disables the
 	 * filter. */
 	const char *const *types;
-	bool notices, changes; /* also read the notices of deletions, and of patches */
-	uint64_t since_ms;     /* see ReadFeed.since_ms in proto/troupe.proto */
+	/* also read the events that announce deletions (`notices`), and erasures or redactions
+	 * (`changes`) */
+	bool notices, changes;
+	uint64_t since_ms; /* see ReadFeed.since_ms in proto/troupe.proto */
 	uint32_t limit, wait_ms, max_bytes;
 	/* The timeout of a blocking read, in addition to wait_ms. 0 means 5,000. */
 	uint32_t timeout_ms;

@@ -41,8 +41,8 @@ static rt_err projection_page_add(struct ac_projection_page *page, const struct 
 		return RT_E_NOMEM;
 	}
 	size_t first_tag = page->tag_count;
-	/* Parse the tags first, because the NUL of another string may overwrite their first
-	 * byte. */
+	/* Parse the tags first. The other strings are NUL-terminated in place, which may overwrite
+	 * the first byte of the encoded tags. */
 	RT_TRY(projection_page_add_tags(page, view->tags));
 	page->events[page->count++] =
 		(struct ac_projection_event){.type = projection_page_ended(view->type),

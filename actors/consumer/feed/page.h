@@ -47,8 +47,9 @@ struct ac_projection_page {
 	uint64_t *from, *upto;
 	uint32_t *marks; /* for each offset in `upto`, the mark that identifies the log's history */
 	size_t at;       /* index of the next event to apply */
-	/* The events are being visited a second time, for shards that were held back, so duplicates
-	 * are not counted. */
+	/* True if events of this page may have been seen before, as in a second pass for shards
+	 * that were held back. Events that are already applied are then not counted as
+	 * duplicates. */
 	bool again;
 
 	uint8_t *bytes;

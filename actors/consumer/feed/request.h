@@ -30,8 +30,9 @@ void ac_request_send(const struct ac_request_port *port, struct ac_request **slo
 /* Reads a page of the feed. */
 void ac_request_feed(const struct ac_request_port *port, struct ac_request **slot,
 	const struct ac_projection_feed_request *ask, ac_request_done *done, void *owner);
-/* These call the entity process/ID and a table of consumer_table.h, respectively. They send
- * `message` as a command or, if it is NULL, query the whole state. */
+/* ac_request_progress calls the built-in entity process/ID, which stores a process manager's
+ * progress. ac_request_table calls a key-value table of consumer_table.h. Both send `message` as a
+ * command or, if it is NULL, query the whole state. */
 void ac_request_progress(const struct ac_request_port *port, struct ac_request **slot,
 	const char *id, const ProtobufCMessage *message, ac_request_done *done, void *owner);
 void ac_request_table(const struct ac_request_port *port, struct ac_request **slot, const char *id,

@@ -34,7 +34,8 @@ struct ac_time_search {
 	uint32_t shard_count;
 	bool has_end;
 	struct pr_shard_offset from; /* the shard being searched, and the next offset to read */
-	/* events up to offset `low` are too early; low_ms is the last one's time */
+	/* The events up to offset `low` are earlier than time_ms; low_ms is the time of the last of
+	 * them. */
 	uint64_t low, low_ms;
 	struct search_range ranges[DEPTH_MAX];
 	uint32_t depth;
@@ -134,8 +135,9 @@ const uint64_t *ac_time_search_next(
 {
 	*ask = (struct ac_projection_feed_request){.shard_count = search->shard_count, .limit = 1};
 	if (!search->has_end) {
-		/* Filter by a name that no type has. The page is then empty, and its position is
-		 * the feed's end even if an event arrives now. */
+		/* First find the feed's end, by filtering for a type that has no events. The page
+		 * is then empty, and its position is the feed's end even if an event arrives
+		 * now. */
 		ask->type = AC_CONSUMERS_TYPE;
 		return NULL;
 	}

@@ -17,7 +17,7 @@
 #define FIELDS_MAX 64u
 #define PATH_CHARS 64u
 #define DEPTH_MAX  8u
-/* Hashes below this value stand for null, false, 0, "", [] and {}. */
+/* Hashes below this value are reserved for the blank values null, false, 0, "", [] and {}. */
 #define BLANKS     8u
 
 struct fields {
@@ -147,8 +147,9 @@ static bool fields_read_protobuf(struct fields *fields, struct rt_bytes rest)
 	return got == 0;
 }
 
-/* Adds the values of each command of a "$Together" transaction under the name "partN", and one hash
- * of all their targets and names. Returns false if there are too many values. */
+/* Adds to `fields` the hashes of the payload values of each command of a "$Together" transaction,
+ * under the path "partN". Also adds one hash of all the commands' target entities and names.
+ * Returns false if there are too many values. */
 static bool fields_read_parts(struct fields *fields, const struct pr_parts *parts)
 {
 	uint64_t targets = 0;
@@ -284,7 +285,8 @@ bool ac_entry_is_related(const Troupe__Journal__Entry *a, const Troupe__Journal_
 	       (entry_equal(a->id, b->id) || entry_equal(a->name, b->name));
 }
 
-/* Appends at most `most` bytes, without a part of a character or a control character. */
+/* Appends at most `most` bytes of `text` to `out`. Never splits a UTF-8 character, and replaces
+ * control characters by '?'. */
 static void entry_append(char out[AC_ENTRY_TEXT], ProtobufCBinaryData text, size_t most)
 {
 	size_t size = rt_text_truncate(rt_bytes_of(text.data, text.len), most).size;

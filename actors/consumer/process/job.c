@@ -255,7 +255,8 @@ void troupe_order_together(
 	}
 	const struct rt_bytes packed = ac_parts_pack(parts, count);
 	const struct pr_call first = ac_parts_first(packed);
-	/* One byte more than the limits, so that a truncated name is still rejected as too long. */
+	/* The buffers hold one byte more than the limit, plus the NUL, so that a name that snprintf
+	 * truncates is still rejected as too long. */
 	char type[PR_TYPE_MAX + 2], id[PR_ID_MAX + 2];
 	snprintf(type, sizeof(type), "%.*s", RT_BYTES_ARG(first.type));
 	snprintf(id, sizeof(id), "%.*s", RT_BYTES_ARG(first.id));

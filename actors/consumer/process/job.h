@@ -53,7 +53,8 @@ struct ac_job {
 	struct ac_job_command *orders, **orders_end;
 	struct pr_trace trace; /* the event's trace context, which its commands inherit */
 	uint32_t count;        /* number of commands so far */
-	uint32_t told;         /* number of outcomes delivered so far */
+	/* number of commands whose outcome was passed to the process manager */
+	uint32_t told;
 
 	/* The owner of the job uses the fields from here on. */
 	void *owner;
@@ -77,8 +78,8 @@ struct ac_jobs {
 	void (*answered)(struct ac_call *call); /* the `done` callback of every command */
 	struct ac_calls fresh;                  /* commands that the owner must send */
 	uint32_t open;                          /* number of commands that are not freed yet */
-	/* Optional callback, called before each run of react or outcome. It returns NULL to allow
-	 * the run, or an error text to fail it. */
+	/* Optional callback, called before each call of the process manager's function `react` or
+	 * `outcome`. It returns NULL to allow that call, or an error text to fail it. */
 	const char *(*forbid)(const struct ac_process_step *step);
 	/* The last loaded checkpoint. It supplies the events to skip, and the offsets at which a
 	 * recovery forked the log. NULL until the owner has loaded one. ac_jobs_done frees it. */

@@ -20,7 +20,9 @@
 /* The number of "$journal" entities. A hash modulo this number selects the entity that stores an
  * event's entries, so never change the number. */
 #define ENTITIES    1024u
-#define PLACE_BYTES 12u /* a command id's prefix: process manager key, shard and offset */
+/* Size of the part of a command id that identifies the triggering event: the hash of the process
+ * manager's name, the shard and the offset. */
+#define PLACE_BYTES 12u
 #define CALL_MS     5000u
 #define OLD_LEADER  "an older node leads its shard; finish the upgrade of the nodes"
 

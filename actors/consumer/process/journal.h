@@ -21,7 +21,8 @@
 #include "actors/consumer/feed/request.h"
 #include "actors/consumer/process/entry.h"
 
-#define AC_JOURNAL_SLOTS 1024u /* a command id has ten bits for the slot number */
+/* most commands for one event: a command's id has ten bits for its number, which is its slot */
+#define AC_JOURNAL_SLOTS 1024u
 #define AC_JOURNAL_ID    16u
 
 enum ac_slot_kind {
@@ -62,7 +63,9 @@ struct ac_journal {
 	struct {
 		struct ac_slot *at;
 		uint32_t count, cap;
-		uint32_t end; /* one past the last slot that is filled or being written */
+		/* One past the highest slot (the stored record of one command or step) that is
+		 * filled or being written. */
+		uint32_t end;
 	} slots[AC_SLOT_KINDS];
 	struct ac_calls queued;
 	uint32_t in_flight;
@@ -74,8 +77,9 @@ struct ac_journal {
 	void (*answered)(struct ac_journal *journal);
 };
 
-/* Initializes an empty cache of one event's slots. `id` is the id of any command of that event.
- * `answered` is called when all flushed reads and writes have completed. */
+/* Initializes an empty cache of one event's slots, the numbered places in which "$journal" records
+ * commands and steps. `id` is the id of any command sent for that event. `answered` is called when
+ * all reads and writes that ac_journal_flush submitted have completed. */
 void ac_journal_init(struct ac_journal *journal, const struct ac_request_port *port,
 	const uint8_t id[AC_JOURNAL_ID], void (*answered)(struct ac_journal *journal));
 void ac_journal_done(struct ac_journal *journal); /* nothing may be queued or in flight */

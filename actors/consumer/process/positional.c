@@ -19,7 +19,9 @@
 
 #define BUCKETS     1024u
 #define EVENT_BYTES 14u /* a command id's prefix that names the process manager and the event */
-#define MARK_BYTE   12u /* the high byte of the event's index in a command id */
+/* position, in a command id, of the high byte of the event's index; ac_positional_exempt sets the
+ * bit MARK there */
+#define MARK_BYTE   12u
 #define MARK        0x80u
 #define NOTES_MAX   16u
 /* how long an error stays in the status; longer than the second between a sender's retries */
@@ -46,7 +48,8 @@ struct check {
 	uint32_t count;
 };
 
-/* The checks of one shard thread. */
+/* A hash table of one shard thread's checks in progress. Each check compares the commands for one
+ * event with "$journal" (positional.h). */
 struct table {
 	struct ac_request_port port;
 	struct check *buckets[BUCKETS];
@@ -98,8 +101,9 @@ void ac_positional_free(struct ac_positional *positional)
 }
 
 /* ---- what operators see ---- */
-/* Keeps the call's error for the node's alerts, unless NOTES_MAX other events already have an error
- * there. */
+/* Keeps the call's error, so that it is shown in the node's alerts. One error is kept for each
+ * event that a process manager handles, for at most NOTES_MAX events; further errors are
+ * dropped. */
 static void positional_note(struct ac_positional *positional, const struct ac_call *call)
 {
 	uint64_t now_ms = rt_clock_now_ms();
@@ -181,8 +185,8 @@ static bool check_fits(struct check *check, const struct command *command)
 	return entry != NULL && ac_entry_compare(entry, command->entry) != AC_ENTRY_OTHER;
 }
 
-/* Queues the "$journal" calls that are needed to check the batch. Returns false if it queued
- * any. */
+/* Queues the reads and writes of the "$journal" entity that are needed to compare this batch of
+ * commands with those recorded earlier for the same event. Returns false if it queued any. */
 static bool check_read(struct check *check)
 {
 	struct ac_journal *journal = &check->journal;

@@ -1,20 +1,21 @@
 /*
  * positional.h - keeps changed code of an old process manager from losing or doubling commands. It
- * checks their commands against "$journal" (journal.h) as they enter a node.
+ * checks such commands against the built-in aggregate "$journal" (journal.h) as they enter a node.
  *
  * Process managers of packages before 0.7.0, and runs that were taken over from them, derive a
  * command's id from its position among the event's commands. If a deploy changes that order, a new
  * command would be mistaken for a retry of another, or an old command would be repeated under a new
- * id. So each such command is written to the slot for its number before it goes on. If the slot
- * holds a different command, the call fails with UNAVAILABLE and a description of the difference.
- * After `troupe process continue`, the command gets the id of a slot that matches.
+ * id. So before such a command is passed to its entity, it is recorded in a *slot*: the write-once
+ * entry of "$journal" for that event and position. If the slot holds a different command, the call
+ * fails with UNAVAILABLE and a description of the difference. After `troupe process continue`, the
+ * command gets the id of a slot that matches.
  *
- * A command that is among a run's stored operations (proto/runs.proto) needs no such check. Its id
- * carries a mark that exempts it.
+ * A command that is among a run's stored operations (proto/runs.proto) needs no such check. A bit
+ * in its id exempts it.
  *
- * Order:   the commands for one event go on in the order in which they arrived.
+ * Order:   the commands for one event are passed on in the order in which they arrived.
  * Limits:  the checker holds only calls that the node has admitted.
- * Failure: if the leader of the slots' shard is too old to have "$journal", commands go on
+ * Failure: if the leader of the slots' shard is too old to have "$journal", commands are passed on
  *          unchecked.
  * Threads: any thread. All commands for one event are checked on the same shard thread.
  */

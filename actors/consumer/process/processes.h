@@ -36,7 +36,8 @@ struct ac_processes_options {
 
 /* Returns the node's process manager with this index, or NULL past the last. */
 const struct troupe_process *ac_process_at(const struct ac_registry *registry, uint32_t index);
-/* Returns true if actors/consumer/runs/ drives this process manager of the node. */
+/* Returns true if the run engines (actors/consumer/runs/) drive this C process manager. They do if
+ * it comes from a loaded module, and the feature `runs` is on. */
 bool ac_process_has_runs(const struct ac_registry *registry, const struct troupe_process *process);
 
 struct ac_processes *ac_processes_open(const struct ac_processes_options *options);

@@ -140,9 +140,10 @@ void ac_readers_describe(const Troupe__Consumers__Join *join, Troupe__Consumer__
 	}
 }
 
-/* Warns the worker if a declaration cannot be registered, since its events then go unchecked.
- * RT_E_EXISTS causes no warning: it means that the aggregate runs in the nodes, and so has no
- * releases to compare with. */
+/* Registers the declarations with which a consumer's worker reads events. If one cannot be
+ * registered, sets *warning for the worker, since nothing then checks that it can read that type's
+ * events. RT_E_EXISTS causes no warning: it means that the aggregate runs in the nodes, and so has
+ * no releases to compare with. */
 void ac_readers_init(struct ac_readers *readers, const struct ac_registry *registry,
 	const Troupe__Consumers__Join *join, struct rt_bytes by, char **warning)
 {
@@ -281,7 +282,9 @@ bool ac_readers_admit(struct ac_readers *readers, const Troupe__Consumer__Regist
 		readers_ignore(readers, newest, index, message.name)) {
 		return true;
 	}
-	fit.why.renamed = NULL; /* The rename hint is meant only for the author of a new release. */
+	/* Omit the hint that a field may have been renamed: it is only for the author of a new
+	 * release. */
+	fit.why.renamed = NULL;
 	if (strict) {
 		readers_hold_back(readers, event, &message, &fit, error);
 	} else {

@@ -20,7 +20,7 @@
 
 #define AC_EVENT_LABEL 320u
 
-/* The declarations with which one worker reads events. */
+/* The event schemas that one worker has declared, by which it decodes the events that it gets. */
 struct ac_readers {
 	const struct ac_registry *registry;
 	const Troupe__Consumers__Join *join;
@@ -49,8 +49,8 @@ void ac_readers_describe(const Troupe__Consumers__Join *join, Troupe__Consumer__
 void ac_readers_init(struct ac_readers *readers, const struct ac_registry *registry,
 	const Troupe__Consumers__Join *join, struct rt_bytes by, char **warning);
 void ac_readers_done(struct ac_readers *readers);
-/* Returns false if the worker must not get the event. The reason then replaces *error, which is
- * malloc'd or NULL. */
+/* Returns false if the worker must not get the event, because its declaration lacks the event or
+ * would misread it. The reason then replaces *error, which is malloc'd or NULL. */
 bool ac_readers_admit(struct ac_readers *readers, const Troupe__Consumer__Registration *entry,
 	const struct pr_event *event, char **error);
 /* Returns true if the worker has declared that it has no handler for the event. */

@@ -20,7 +20,8 @@
 #define AGAIN_MAX_MS 1000u
 #define SAVE_MS      1000u
 #define RELOAD_MS    1000u /* interval at which a halted shard checks for an operator's skip */
-/* save the checkpoint after this many offsets without a followed event */
+/* The checkpoint is saved after reading this many records, even if none had an event for the
+ * process manager. */
 #define PASSED_MAX   10000u
 
 /* ---- time ---- */
@@ -115,7 +116,9 @@ static void process_take_event(
 		return;
 	}
 	if (ac_example_is_taken(runner->options.registry, event->type)) {
-		ac_process_moved(runner); /* Sweeps wait for the checkpoint to pass this event. */
+		/* A worker has taken over this built-in example's type, so skip the event. Have the
+		 * checkpoint saved, because sweeps wait for it to pass the event. */
+		ac_process_moved(runner);
 		return;
 	}
 	if (ac_job_queue_newest(&runner->job_queue, event) != NULL) {

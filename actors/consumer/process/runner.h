@@ -30,7 +30,8 @@
 #define AC_PROCESS_WINDOW   256u
 #define AC_PROCESS_ALL      8192u
 #define AC_PROCESS_BYTES    (1024u * 1024u)
-#define AC_PROCESS_COMMANDS 8192u /* each command takes about 512 bytes plus its payload */
+/* the limit of unfinished commands; each takes about 512 bytes plus its payload */
+#define AC_PROCESS_COMMANDS 8192u
 
 struct ac_process_runner;
 

@@ -153,7 +153,7 @@ void ac_process_send_out(struct ac_process_runner *runner)
 			continue;
 		}
 		/* All built-in process managers belong to the examples, so their commands must not
-		 * reach a user's type of the same name. */
+		 * reach a user's type that has taken over an example's type name. */
 		call->in.after = AC_EXAMPLE_ONLY;
 		call->deadline_ms = deadline;
 		ac_calls_add(&due, call);

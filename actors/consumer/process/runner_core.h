@@ -25,10 +25,12 @@ struct ac_poll;
 
 struct ac_shard_cursor { /* the runner's position in one shard */
 	enum ac_cursor_state state;
-	uint64_t read;        /* events up to this offset have been read and dispatched */
-	uint64_t head;        /* the shard's last committed offset */
-	uint64_t saved;       /* the offset in the saved checkpoint */
-	uint64_t saving;      /* the offset being saved; 0 if the save omits this shard */
+	uint64_t read;  /* events up to this offset have been read and dispatched */
+	uint64_t head;  /* the shard's last committed offset */
+	uint64_t saved; /* the offset in the saved checkpoint */
+	/* the offset in the checkpoint that is being saved; 0 if that checkpoint omits this
+	 * shard */
+	uint64_t saving;
 	uint64_t halted;      /* offset of the event at which the shard has halted */
 	char *why;            /* malloc'd reason for the halt, or NULL */
 	struct ac_poll *poll; /* the feed read in flight for this shard, or NULL */
@@ -39,7 +41,8 @@ struct ac_shard_cursor { /* the runner's position in one shard */
 struct ac_poll {
 	struct ac_process_runner *runner;
 	struct ac_request *request;
-	/* Each shard's start offset; UINT64_MAX if the response is obsolete for that shard. */
+	/* For each shard, the offset at which the read starts; UINT64_MAX if the response is to be
+	 * ignored for that shard. */
 	uint64_t from[];
 };
 

@@ -93,8 +93,8 @@ static bool apply_add_json(struct ac_projection_apply *apply, struct troupe_view
 	return true;
 }
 
-/* Drops the parked events that a removal notice covers, because they still hold the old
- * payloads. */
+/* `event` is a notice that data was deleted or erased. Drops the parked events that it refers to,
+ * because they still hold the old payloads. */
 static rt_err apply_forget(
 	struct ac_projection_apply *apply, const struct ac_projection_event *event)
 {
@@ -125,7 +125,7 @@ static rt_err apply_project(
 	struct troupe_view_event view;
 	ps_view_mark(apply->view);
 	rt_err err = ac_projection_event_read(&apply->codec, event, &view, &info);
-	/* A raw projection also gets the events that cannot be decoded here. */
+	/* A projection with `raw` set also gets the events that this node cannot decode. */
 	if (err != RT_OK && !apply->projection->raw) {
 		snprintf(apply->error, sizeof(apply->error), "%s/%s event %llu: %.300s",
 			event->type, event->id, (unsigned long long)event->seq, info.text);
@@ -190,7 +190,8 @@ rt_err ac_projection_apply_count_parked(struct ac_projection_apply *apply, struc
 	RT_TRY(ps_view_parked_each(apply->view, apply_count_one, &count, info));
 	RT_TRY(ps_view_has_skipped(apply->view, &has_skipped, info));
 	apply->parked = count.events;
-	/* Nodes before 0.17.0 park a removal notice without setting the view's skipped flag. */
+	/* A parked removal notice (a feed event that reports removed data) counts as skipped too,
+	 * because nodes before 0.17.0 park it without setting the view's skipped flag. */
 	apply->has_skipped = has_skipped || count.has_notice;
 	apply->must_recount = false;
 	return RT_OK;

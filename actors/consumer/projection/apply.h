@@ -52,7 +52,8 @@ struct ac_projection_apply {
 	/* The client for fetching the catalog of workers' types. If NULL, the catalog is never
 	 * fetched. */
 	struct troupe_client *cluster;
-	/* The catalog has been fetched since the current page was read. */
+	/* The catalog of workers' types has been fetched since the current page of the feed was
+	 * read. */
 	bool fetched;
 	bool open; /* a transaction is open */
 	uint64_t opened_ns;
@@ -93,7 +94,8 @@ enum ac_projection_result ac_projection_apply_page(
  * success, also if there was nothing to commit; any other result says why the commit failed. */
 enum ac_projection_result ac_projection_apply_commit(struct ac_projection_apply *apply);
 void ac_projection_apply_rollback(struct ac_projection_apply *apply);
-/* Reads `parked` and `has_skipped` from the view. No transaction may be open. */
+/* Sets apply->parked and apply->has_skipped from what the view's database has stored. No
+ * transaction may be open. */
 RT_NODISCARD rt_err ac_projection_apply_count_parked(
 	struct ac_projection_apply *apply, struct rt_errinfo *info);
 /* Forgets all failed attempts and which events were given up, so that every event is tried

@@ -155,7 +155,8 @@ static bool reset_passes_notice(struct ac_projection_runner *runner, const uint6
 	return passes;
 }
 
-/* Flags the view if the reset skips a removal notice, because its rows may hold removed data. */
+/* Flags the view as possibly holding removed data, if resetting its position to `to` skips an event
+ * that announces a deletion. */
 static rt_err reset_note_skipped(
 	struct ac_projection_runner *runner, const uint64_t *to, struct rt_errinfo *info)
 {
@@ -209,7 +210,7 @@ static rt_err control_check_position(const struct ac_projection_action *action, 
 	struct troupe_answer answer;
 	uint64_t *ignored = RT_MUST(calloc(count, sizeof(*ignored)));
 	uint32_t *marks = RT_MUST(calloc(count, sizeof(*marks)));
-	/* The marks stay 0 if the text has the form SHARD:OFFSET,... */
+	/* Extract the history marks. They stay 0 if the text is a plain list of SHARD:OFFSET. */
 	(void)pr_position_parse_marked(text, ignored, marks, count);
 	const struct ac_projection_feed_request ask = {
 		.position = offsets, .marks = marks, .shard_count = count, .limit = 1};
@@ -423,7 +424,8 @@ static rt_err control_run_with_retry(struct ac_projection_action *action, struct
 	}
 }
 
-/* Validates the arguments that select parked events. Dropping all of them needs "all":true. */
+/* Validates the arguments that select parked events. The verb "drop" needs either one event or
+ * "all":true. */
 static rt_err check_selection(const struct ac_projection_action *action, struct rt_errinfo *info)
 {
 	const json_t *shard = json_object_get(action->args, "shard");

@@ -22,15 +22,17 @@ struct ac_projection_action {
 	json_t *args;
 	struct pr_buffer *out;
 	/* For reset, control.c derives the next two fields from `args`. */
-	uint64_t *offsets; /* the position to continue from */
-	bool clear;        /* also empty the tables */
+	/* the feed position, one offset per shard, from which the projection is to continue */
+	uint64_t *offsets;
+	bool clear; /* true if the reset also empties the view's tables */
 };
 /* Executes the verb and appends its JSON result to action->out. Returns RT_E_NOTFOUND for an
  * unknown verb; projections.h lists the other errors. `info` must not be NULL. */
 RT_NODISCARD rt_err ac_projection_action_run(
 	struct ac_projection_action *action, struct rt_errinfo *info);
 
-/* The verbs of redrive.c, which run on the runner's thread while its view is open. */
+/* These list, drop and retry parked events (redrive.c). They run on the runner's thread while its
+ * view is open. */
 RT_NODISCARD rt_err ac_projection_verb_parked(
 	const struct ac_projection_action *action, struct rt_errinfo *info);
 RT_NODISCARD rt_err ac_projection_verb_drop(

@@ -59,7 +59,8 @@ bool ac_projection_source_busy(
 	const struct ac_projection_source *source, enum ac_projection_lane lane);
 bool ac_projection_source_answered(
 	const struct ac_projection_source *source, enum ac_projection_lane lane);
-/* Returns the first lane (POLL or PEEK) that has a response, or AC_PROJECTION_LANES if none has. */
+/* Returns which of the two feed requests, the long poll (POLL) or the non-waiting read (PEEK), has
+ * a response; the first if both have. Returns AC_PROJECTION_LANES if neither has. */
 enum ac_projection_lane ac_projection_source_ready(const struct ac_projection_source *source);
 /* Discards the lane's response and returns its client code (TROUPE_OK or an error). The lane must
  * have a response. */
@@ -89,8 +90,8 @@ RT_NODISCARD rt_err ac_projection_source_fetch(struct ac_projection_source *sour
  * if the feed cannot tell now. Blocks. */
 RT_NODISCARD rt_err ac_projection_source_has(struct ac_projection_source *source,
 	const struct ac_projection_feed_request *position, bool *out, struct rt_errinfo *info);
-/* Makes the blocking read `ask`, and parses the position at which its page ends. `marks` may be
- * NULL. */
+/* Sends the feed request `ask`, blocks until the page arrives, and parses the position at which
+ * that page ends into `offsets` and `marks`. `marks` may be NULL. */
 RT_NODISCARD rt_err ac_projection_source_position(struct ac_projection_source *source,
 	const struct ac_projection_feed_request *ask, uint64_t *offsets, uint32_t *marks,
 	struct rt_errinfo *info);

@@ -258,8 +258,9 @@ static bool model_take_page(struct ac_model *model, enum ac_projection_lane lane
 	return true;
 }
 
-/* Returns which request (POLL or PEEK) has a response. If none has, sends the requests that are
- * due, waits for a wakeup, and returns AC_PROJECTION_LANES. The caller holds model->lock. */
+/* Returns which feed request has a response: the long poll (POLL), or the read that does not wait
+ * (PEEK). If neither has, sends the requests that are due, waits for a wakeup, and returns
+ * AC_PROJECTION_LANES. The caller holds model->lock. */
 static enum ac_projection_lane wait_for_answer(struct ac_model *model)
 {
 	struct ac_projection_source *source = model->source;

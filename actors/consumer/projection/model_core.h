@@ -45,7 +45,7 @@ struct ac_model {
 	struct ac_codec codec;
 	struct ac_projection_page page;
 	uint64_t *next;  /* the position to request the next page from */
-	uint32_t *marks; /* the history marks of `next` */
+	uint32_t *marks; /* for each offset in `next`, the mark that identifies the log's history */
 	uint64_t *head;  /* the feed's end when the model started */
 	uint32_t backoff_ms;
 	uint64_t retry_ns;

@@ -32,7 +32,8 @@ struct ac_projection_hold {
 	 * read. */
 	struct ac_cause_wait wait;
 	uint64_t since_ns;
-	/* For a shard of another instance: the earliest time to read its next record again. */
+	/* If another instance of the projection writes the shard: the earliest time to read the
+	 * shard's next record again, to see what that record waits for. */
 	uint64_t inspect_ns;
 };
 
@@ -76,13 +77,14 @@ void ac_projection_tracker_done(struct ac_projection_tracker *tracker);
  * `mine` flags the shards that this instance writes. */
 void ac_projection_tracker_restart(struct ac_projection_tracker *tracker, const uint64_t *offsets,
 	const uint32_t *marks, const bool *mine);
-/* Updates the history marks before a page is applied; `marks` are those of the page's end. Where
- * they differ from the marks at its start, the history of the offsets in between is unknown. */
+/* Updates the shards' history marks (proto/position.h) before the feed page from `from` to `upto`
+ * is applied. `marks` are the marks at `upto`. If a shard's mark differs from its mark at `from`,
+ * it is unknown which history the offsets in between belong to. */
 void ac_projection_tracker_mark(struct ac_projection_tracker *tracker, const uint64_t *from,
 	const uint64_t *upto, const uint32_t *marks);
 void ac_projection_tracker_begin(struct ac_projection_tracker *tracker);
-/* Returns to the offsets at which the transaction began, after a rollback. Lifts all holds; they
- * recur when the records are applied again. */
+/* Returns to the offsets at which the transaction began, after a rollback. Unblocks all shards that
+ * wait for a cause; they block again when their records are applied again. */
 void ac_projection_tracker_rewind(struct ac_projection_tracker *tracker);
 
 /* Returns true if this shard's records may be applied from a page that was requested at position
@@ -111,8 +113,9 @@ bool ac_projection_tracker_admit(struct ac_projection_tracker *tracker,
  * applies that shard. Cycles of causes through that shard can then be found. */
 void ac_projection_tracker_note_foreign(
 	struct ac_projection_tracker *tracker, const struct ac_projection_event *first);
-/* Returns the cause that the shard waits for, if the time limit has passed and it is not known
- * whether the cause exists. Otherwise returns NULL. */
+/* Returns the cause, an event that the shard's next record depends on, if the shard has waited for
+ * it beyond the time limit and it is not known whether that event exists. Otherwise returns
+ * NULL. */
 const struct pr_shard_offset *ac_projection_tracker_doubtful(
 	const struct ac_projection_tracker *tracker, uint32_t shard, uint64_t now_ms);
 /* Lets each blocked shard continue if the event that it waits for is in the view, does not exist or

@@ -66,7 +66,8 @@ struct facts {
 	bool claimed;
 	/* this node claimed the slot, perhaps before its own store was replaced */
 	bool same_home;
-	bool same_cluster; /* the owner has this cluster's id, or no known id */
+	/* the slot's recorded owner has this cluster's id, or its id is unknown */
+	bool same_cluster;
 	/* the slot owner's position is in this feed's history, or the slot has no owner */
 	bool owner_known;
 	bool rows_known; /* the feed accepts the view's offsets as part of its history */
@@ -88,7 +89,8 @@ static enum ac_projection_verdict owner_verdict(const struct facts *facts)
 		return AC_SLOT_FOREIGN;
 	}
 	if (facts->in_use) {
-		return AC_SLOT_UNPROVEN; /* Retry later: a killed writer's lease expires soon. */
+		/* Retry later: if the slot's writer was killed, its lease expires soon. */
+		return AC_SLOT_UNPROVEN;
 	}
 	/* Only the cluster id may differ: a disaster recovery changes it even if no event is
 	 * lost. */

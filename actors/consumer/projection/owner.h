@@ -50,11 +50,12 @@ bool ac_projection_owner_has_terms(const struct ac_projection_owner *owner, cons
 enum ac_projection_verdict {
 	AC_SLOT_EMPTY,
 	AC_SLOT_OURS,
-	/* The slot would be OURS or ABANDONED, but a process still holds a lease on it, and nothing
-	 * shows yet that this process belongs to this cluster. */
+	/* The verdict would be AC_SLOT_OURS or AC_SLOT_ABANDONED, but some process still holds a
+	 * lease on the slot's view, and nothing shows yet that the lease holder belongs to this
+	 * cluster. */
 	AC_SLOT_UNPROVEN,
-	/* The slot holds a view of another history that nobody uses: this node's store has replaced
-	 * the store that the view was built from. */
+	/* Nobody uses the view in the slot, and it was built from other logs than this cluster's:
+	 * this node's store has replaced the store that the view was built from. */
 	AC_SLOT_ABANDONED,
 	AC_SLOT_FOREIGN
 };

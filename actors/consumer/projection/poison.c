@@ -1,5 +1,5 @@
-/* poison.c - counts the failures of records in a projection, and remembers which events were given
- * up. */
+/* poison.c - counts how often a projection has failed to apply a record, and remembers which events
+ * it no longer retries. */
 #include "actors/consumer/projection/poison.h"
 
 #include <stdio.h>

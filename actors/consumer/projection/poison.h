@@ -48,18 +48,19 @@ static inline bool ac_projection_poisons_is(
 {
 	return poisons->now.set && poisons->now.shard == shard && poisons->now.offset == offset;
 }
-/* Counts one failure of the record at the event `index`. Returns how many times in a row that event
- * has failed. */
+/* Counts one failure to apply the event number `index` of the record at `shard` and `offset`.
+ * Returns how many times in a row that event has failed. */
 uint32_t ac_projection_poisons_failed(struct ac_projection_poisons *poisons, uint32_t shard,
 	uint64_t offset, uint32_t index, const char *error);
 /* Gives up the event that failed last, so that it is parked when its record is applied again. */
 void ac_projection_poisons_give_up(struct ac_projection_poisons *poisons);
-/* Returns the attempts and the error of an event that was given up. Returns NULL if the event was
- * not given up, or its record is not the current one. */
+/* Returns the attempts and the error of an event that is no longer retried, and is to be parked.
+ * Returns NULL for any other event, or if its record is not the one being retried. */
 const struct ac_projection_given_up *ac_projection_poisons_find(
 	const struct ac_projection_poisons *poisons, uint32_t shard, uint64_t offset,
 	uint32_t index);
-/* Makes the record the current one again if it failed earlier. Call it before applying a record. */
+/* If this record failed earlier, makes it the record that is being retried again, with the events
+ * of it that were given up. Call it before applying any record. */
 void ac_projection_poisons_recall(
 	struct ac_projection_poisons *poisons, uint32_t shard, uint64_t offset);
 /* Forgets the failures of the record that was being retried. Call it once that record is committed

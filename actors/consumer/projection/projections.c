@@ -379,7 +379,8 @@ uint64_t ac_projections_summary(struct ac_projections *projections, struct pr_bu
 	return behind;
 }
 
-/* The cursor's upper 32 bits are a projection's index, and its lower 32 bits the scrub step. */
+/* The cursor's upper 32 bits are the index of the projection being scrubbed. Its lower 32 bits
+ * count the batches of pages that have been verified in that projection's view. */
 rt_err ac_projections_scrub(
 	struct ac_projections *projections, uint64_t *cursor, struct rt_errinfo *info)
 {

@@ -173,7 +173,8 @@ static rt_err query_read_offsets(
 struct wait {
 	uint32_t count;
 	uint64_t *wants, *has; /* the offsets to wait for, and those last seen in the view */
-	bool others;           /* a shard that another instance writes is behind */
+	/* true if the view is behind `wants` in a shard whose events another process applies */
+	bool others;
 };
 
 /* Returns true if the view has reached all wanted offsets. The caller holds the runner's lock. */
@@ -273,7 +274,8 @@ static bool is_unsure(const struct ac_projection_runner *runner)
 	       !runner->closing;
 }
 
-/* Waits until the view is known to match the store's history. No other view may serve queries. */
+/* Waits until the view is known to be built from this store's history, and not from another
+ * cluster's or from events that a restore discarded. Only then may it serve queries. */
 static rt_err check_history(
 	struct ac_projection_runner *runner, uint64_t until_ns, struct rt_errinfo *info)
 {

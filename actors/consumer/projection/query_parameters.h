@@ -3,7 +3,8 @@
  * to its SQL.
  *
  * Threads: any.
- * Memory:  the values point into `given` and `fallbacks`.
+ * Memory:  the values point into the JSON arguments `given` and `fallbacks` of
+ *          ac_projection_parameters, which must outlive them.
  */
 #ifndef ACTORS_CONSUMER_PROJECTION_QUERY_PARAMETERS_H
 #define ACTORS_CONSUMER_PROJECTION_QUERY_PARAMETERS_H

@@ -17,8 +17,8 @@
 #include "runtime/base/clock.h"
 #include "runtime/base/log.h"
 
-/* Pauses the live runner, on its thread, and stores its offsets as the target of the builder
- * `arg`. */
+/* Runs on the thread of the live view's runner. Pauses that runner, and stores its offsets as the
+ * position that the new generation's builder, `arg`, must reach. */
 static rt_err rebuild_hold(struct ac_projection_runner *live, void *arg, struct rt_errinfo *info)
 {
 	const struct ac_projection_runner *builder = arg;
@@ -31,7 +31,8 @@ static rt_err rebuild_hold(struct ac_projection_runner *live, void *arg, struct 
 	}
 	RT_TRY(ac_projection_runner_exclude(live, info));
 	if (!live->outdated) {
-		/* Clear the flag, or swapping back to this generation would restart the rebuild. */
+		/* Clear the setting "rebuild", or swapping back to this generation would rebuild
+		 * again. */
 		RT_TRY(ps_view_setting_put(live->view, "rebuild", "", info));
 	}
 	RT_TRY(ps_view_offsets(live->view, builder->takeover.target, info));
@@ -181,7 +182,8 @@ static void rebuild_take_over(struct ac_projection_runner *runner)
 	uint64_t generation = ps_view_generation(runner->view);
 	rt_err err = ac_projection_runner_run_task(runner->live, rebuild_take_place, runner, &info);
 	if (err == RT_E_TIMEOUT && runner->view != NULL) {
-		return; /* The task did not run, and the next step retries it. */
+		/* The swap timed out before it began; the builder's next step retries it. */
+		return;
 	}
 	if (err != RT_OK) {
 		rebuild_give_up(runner, info.text);
@@ -207,8 +209,8 @@ void ac_projection_runner_build_step(struct ac_projection_runner *runner)
 			rebuild_give_up(runner, info.text);
 			return;
 		}
-		/* Making the new tables crash-safe took time, so catch up once more before pausing
-		 * the live runner. */
+		/* Making the new tables crash-safe took time, so apply the events that arrived
+		 * meanwhile before pausing the runner of the live view. */
 		runner->takeover.sealed = true;
 		return;
 	}

@@ -9,7 +9,7 @@
 #define SHOWN     100u /* default number of parked events to list */
 #define SHOWN_MAX 10000u
 
-/* Copies of the parked events that the verb's arguments select. */
+/* Copies of the parked events that the arguments of an operator's command select. */
 struct parked_list {
 	struct parked_item {
 		uint32_t shard, index;
@@ -17,7 +17,9 @@ struct parked_list {
 		uint32_t attempts;
 	} * items;
 	size_t count, cap;
-	const json_t *args; /* select one event if they have "shard", and otherwise all */
+	/* the operator's arguments: "shard", "offset" and "index" select one parked event; without
+	 * "shard", all are selected */
+	const json_t *args;
 };
 
 static bool is_meant(const json_t *args, const struct ps_view_parked *parked)

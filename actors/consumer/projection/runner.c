@@ -187,8 +187,8 @@ void ac_projection_runner_database_failed(struct ac_projection_runner *runner, c
 {
 	ac_projection_runner_drop_page(runner);
 	if (runner->live != NULL) {
-		/* A rebuild reopens its view, and starts over unless its tables were already made
-		 * crash-safe. */
+		/* This runner builds a new generation. It reopens that generation, and starts the
+		 * build over unless the tables were already made crash-safe (sealed). */
 		ac_projection_runner_reopen(runner);
 	}
 	runner->restart = true;
@@ -435,8 +435,8 @@ static void runner_run(void *arg)
 			runner, AC_PROJECTION_ENDED, runner->live != NULL ? "aborted" : "");
 	}
 	if (runner->live != NULL) {
-		/* This must be the thread's last action: the live runner may then free the
-		 * builder. */
+		/* This must be the thread's last action: once `ended` is set, the live runner may
+		 * free this runner, its builder. */
 		uv_mutex_lock(&runner->live->lock);
 		runner->live->rebuild.ended = true;
 		uv_cond_signal(&runner->live->wakeup);
@@ -472,7 +472,8 @@ static void free_runner(struct ac_projection_runner *runner)
 }
 
 /* Checks that each type that the projection lists has an aggregate loaded here, which is needed to
- * decode its events. Raw projections are exempt. */
+ * decode its events. A projection that sets `raw`, to also get events of types that this node does
+ * not run, is exempt. */
 static rt_err check_types(const struct ac_projections_options *options,
 	const struct troupe_projection *projection, struct rt_errinfo *info)
 {

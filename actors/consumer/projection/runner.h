@@ -191,7 +191,8 @@ struct ac_projection_sharing {
 /* Which of the database's places for a view ("slots") this cluster uses (runner_slot.c). */
 struct ac_projection_slot_state {
 	struct ac_projection_owner self;
-	/* The owner stored in the open generation, as last verified. */
+	/* The open generation's stored owner, the text that says which cluster writes it, as last
+	 * verified. */
 	char *stored;
 	/* The chosen slot has no rows that stem from this cluster's events, so the view must be
 	 * built first. */
@@ -202,8 +203,8 @@ struct ac_projection_slot_state {
 	uint64_t renew_ns, measure_ns;
 	/* The slot of the database that holds this cluster's view. Any thread may read it. */
 	_Atomic uint32_t slot;
-	/* Set by a query that found rows of another history, so that the runner chooses its slot
-	 * again. */
+	/* Set by a query that found that the view was built from another history, such as another
+	 * cluster's. The runner then chooses anew which slot of the database to use. */
 	_Atomic bool suspect;
 };
 
@@ -214,15 +215,17 @@ struct ac_projection_takeover {
 	bool takes_over;     /* the view to replace belongs to another cluster */
 	bool repairs;        /* the view to replace is damaged */
 	bool sealed;         /* the new tables are crash-safe */
-	bool live_held;      /* the builder has paused the live runner */
+	bool live_held;      /* the builder has paused the runner that writes the live view */
 	/* The live view's offsets, which the builder (the runner that fills the new generation)
 	 * must reach. NULL until the builder first tries to pause the live view's runner. */
 	uint64_t *target;
 	/* for each offset in `target`, the mark that tells which history it belongs to */
 	uint32_t *marks;
-	/* The feed has confirmed `target` or, if `gone` is set, the builder's own position. */
+	/* The feed has confirmed that `target` belongs to its history or, if `gone` is set, that
+	 * the builder's own position does. */
 	bool known;
-	/* True if `target` is not in the feed's history, so the builder need not reach it. */
+	/* True if the offsets in `target` belong to other logs than this cluster's (another
+	 * history), so the builder need not reach them. */
 	bool gone;
 };
 
@@ -276,16 +279,18 @@ struct ac_projection_runner {
 	 * again. */
 	bool restart;
 	uint64_t *offsets; /* the offsets stored in the view */
-	/* The history marks of `offsets`; also used for the position of a feed request. */
+	/* For each of `offsets`, its history mark, which tells apart logs that have diverged after
+	 * a restore. The array is also reused for the marks of a feed request's position. */
 	uint32_t *marks;
 	uint32_t backoff_ms;
 	uint64_t retry_ns, stored_ns;
-	/* The earliest time at which an idle runner checks the view's history again. */
+	/* The earliest time at which an idle runner checks again that the view's position is still
+	 * in the feed's history. */
 	uint64_t watch_ns;
 };
 
-/* Starts a live runner. Returns RT_E_NOTFOUND if a type that the projection follows is not
- * loaded. */
+/* Starts the runner that keeps the projection's live view up to date. Returns RT_E_NOTFOUND if an
+ * aggregate type that the projection follows is not loaded. */
 RT_NODISCARD rt_err ac_projection_runner_open(const struct ac_projections_options *options,
 	const struct troupe_projection *projection, struct ac_projection_source *control,
 	struct ac_projection_runner **out, struct rt_errinfo *info);
@@ -369,8 +374,9 @@ bool ac_projection_runner_choose_slot(struct ac_projection_runner *runner);
 /* Stores this cluster as the owner of the generation that was just opened. Returns false if that
  * failed; the view is then closed and a retry is scheduled. */
 bool ac_projection_runner_claim(struct ac_projection_runner *runner);
-/* When due, renews this cluster's claim on the view, checks for another owner, and measures the
- * view's size. Returns false if the view was closed or its transaction failed. */
+/* When due, stores again in the view that this cluster owns it, checks that no other cluster has
+ * taken it over, and measures its size. Returns false if the view was closed or its transaction
+ * failed. */
 bool ac_projection_runner_keep_slot(struct ac_projection_runner *runner);
 /* Renews this cluster's claim on the view now. Returns false, having closed the view, if the owner
  * has changed or the database failed. */
@@ -395,8 +401,9 @@ void ac_projection_runner_work(struct ac_projection_runner *runner);
 /* ---- runner_holds.c ---- */
 /* The interval at which an idle runner checks the shards whose next event waits for its cause. */
 #define AC_PROJECTION_HOLDS_MS 10u
-/* Releases the held shards that need not wait any longer. Call it between pages. Returns false if
- * the database failed; the failure has been handled then. */
+/* Resumes the shards whose next event was held back for its cause and need not wait any longer.
+ * Call it between pages of the feed. Returns false if the database failed; the failure has been
+ * handled then. */
 bool ac_projection_runner_watch_holds(struct ac_projection_runner *runner);
 
 /* ---- runner_history.c ---- */
@@ -422,9 +429,10 @@ void ac_projection_runner_note_damage(struct ac_projection_runner *runner, const
 /* Notes the damage, and returns true, if `err` means that the view's file is damaged. */
 bool ac_projection_runner_damaged(
 	struct ac_projection_runner *runner, rt_err err, const char *what);
-/* Checks whether a live view that was just opened is older than options.outvoted_ms. If so, a
- * SQLite view is flagged as damaged, and the function returns true. A PostgreSQL view is treated as
- * one from another history instead. */
+/* Checks whether a live view that was just opened may have been built from a record that a scrub
+ * found to be wrong, that is, whether the view is older than options.outvoted_ms. If so, a SQLite
+ * view is flagged as damaged, and the function returns true. A PostgreSQL view is treated as one
+ * from another history instead. */
 bool ac_projection_runner_is_tainted(struct ac_projection_runner *runner);
 /* Scrubs the view's next pages on the runner's thread; call it from any other thread. `step` is the
  * number of earlier calls in this pass. Returns RT_E_NOTFOUND when the pass has covered the view,
@@ -441,8 +449,9 @@ void ac_projection_runner_repair(struct ac_projection_runner *runner);
 /* Takes the builder's next step towards replacing the live view: make the new tables crash-safe,
  * pause the live runner, swap. Call it when the builder is at or near the feed's end. */
 void ac_projection_runner_build_step(struct ac_projection_runner *runner);
-/* Resumes the live runner if this builder has paused it. Call it when the build or the builder's
- * thread ends. */
+/* `runner` is a builder: a runner that builds a new generation of the view. Resumes the runner of
+ * the live generation if this builder has paused it. Call it when the build or the builder's thread
+ * ends. */
 void ac_projection_runner_build_end(struct ac_projection_runner *runner);
 
 /* ---- rebuild.c; for a live runner ---- */

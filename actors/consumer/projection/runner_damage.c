@@ -59,8 +59,9 @@ bool ac_projection_runner_is_tainted(struct ac_projection_runner *runner)
 		runner, RT_E_CORRUPT, "it may reflect a record that this node had stored wrongly");
 }
 
-/* Scrubs the next pages. The view's own scrub cursor wraps around, so enough steps cover all pages
- * from any starting point. */
+/* Verifies the checksums of the next SCRUB_PAGES pages of the view's file. The view remembers where
+ * the scrub stopped and wraps around at the end, so enough steps cover all pages from any starting
+ * point. */
 static rt_err damage_scrub_step(
 	struct ac_projection_runner *runner, void *arg, struct rt_errinfo *info)
 {

@@ -8,7 +8,9 @@
 #include "runtime/base/clock_skip.h"
 
 #define POLL_MS        5000u
-#define POLL_BEHIND_MS 20u   /* long-poll time while a shard is held or the view is behind */
+/* long-poll time while a shard's next event waits for its cause, or the view lags behind the
+ * feed */
+#define POLL_BEHIND_MS 20u
 #define STORE_EVERY_MS 1000u /* commit interval for offsets that passed only filtered-out events */
 #define SPACE_LOOK_MS  1000u
 #define LIVE_PAGE      (512u << 10)
@@ -28,8 +30,9 @@ static void learn_head(struct ac_projection_runner *runner)
 	}
 }
 
-/* Returns the value for ReadFeed.since_ms. A view that is being filled from the first event accepts
- * that sweeps remove unread events. Otherwise frequent sweeps would restart the fill forever. */
+/* Returns the value for ReadFeed.since_ms: the read fails with GONE if a sweep after that time has
+ * removed unread events. A view that is being filled from the first event accepts such removals,
+ * and uses the current time. Otherwise frequent sweeps would restart the fill forever. */
 static uint64_t runner_feed_since_ms(struct ac_projection_runner *runner, const uint64_t *position)
 {
 	struct ac_projection_feed_state *feed = &runner->feed;
@@ -139,7 +142,8 @@ static void runner_feed_take_page(struct ac_projection_runner *runner, enum ac_p
 	if (runner->status.feed_waits) {
 		ac_projection_runner_recovered(runner, false);
 	}
-	/* The long poll and an immediate read beside it may return the same events. */
+	/* The long poll and a concurrent read that does not wait (PEEK) may return the same
+	 * events. */
 	page->again = runner->feed.peeked || lane == AC_PROJECTION_PEEK;
 	runner->feed.peeked = lane == AC_PROJECTION_PEEK;
 	if (lane == AC_PROJECTION_POLL) {
@@ -148,7 +152,8 @@ static void runner_feed_take_page(struct ac_projection_runner *runner, enum ac_p
 	}
 }
 
-/* Returns which request (POLL or PEEK) has a response, or AC_PROJECTION_LANES if none has. */
+/* Returns which request to the feed has a response: the long poll (POLL) or the immediate read
+ * (PEEK). Returns AC_PROJECTION_LANES if neither has. */
 static enum ac_projection_lane runner_feed_answered(struct ac_projection_runner *runner)
 {
 	uv_mutex_lock(&runner->lock);
@@ -157,7 +162,8 @@ static enum ac_projection_lane runner_feed_answered(struct ac_projection_runner 
 	return lane;
 }
 
-/* Returns true if the builder is near the feed's end. Under load it never reaches the very end. */
+/* Returns true if the runner that builds a view's new generation is near the feed's end. Being near
+ * is enough, because under load it never reaches the very end. */
 static bool runner_feed_is_near(struct ac_projection_runner *runner)
 {
 	const struct ac_projection_tracker *tracker = &runner->apply.tracker;

@@ -64,7 +64,8 @@ void ac_projection_runner_gone(struct ac_projection_runner *runner)
 	if (!ac_projection_runner_reclaim(runner)) {
 		return;
 	}
-	/* Tell other instances through a setting, because their own shards may look intact. */
+	/* Store in the database that the view is from another history. The other processes that
+	 * write the view may not notice that in their own shards. */
 	if (ps_view_setting_put(runner->view, "gone", "1", &info) != RT_OK) {
 		ac_projection_runner_database_failed(runner, info.text);
 		return;
@@ -76,8 +77,8 @@ void ac_projection_runner_set_gone(struct ac_projection_runner *runner, bool gon
 {
 	enum ac_projection_state state = runner->state;
 	if (gone && !runner->status.gone) {
-		/* Set the flag before the state, so that no status shows "another history" together
-		 * with a lag. */
+		/* Set status.gone before the state, so that no status reports a lag for a view
+		 * whose state says that it comes from another history. */
 		runner_history_tell(runner, true);
 	}
 	if (gone && state != AC_PROJECTION_GONE && state != AC_PROJECTION_HELD) {

@@ -44,7 +44,8 @@ static void holds_check_causes(struct ac_projection_runner *runner)
 	}
 }
 
-/* Reads the next record of a shard that another instance writes, to see what it waits for. */
+/* Reads the next unapplied record of a shard that another instance of the projection applies, to
+ * learn which causes that record waits for. */
 static void holds_read_foreign(struct ac_projection_runner *runner, uint32_t shard)
 {
 	struct ac_projection_tracker *tracker = &runner->apply.tracker;

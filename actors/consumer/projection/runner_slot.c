@@ -87,7 +87,8 @@ static rt_err survey_slot(struct ac_projection_runner *runner, struct ps_view_re
 	return err;
 }
 
-/* Probes the first `count` slots. Call slot_survey_done afterwards, even after an error. */
+/* Finds out which cluster owns each of the view's first `count` slots. Call slot_survey_done
+ * afterwards, even after an error. */
 static rt_err survey_take(
 	struct ac_projection_runner *runner, uint32_t count, struct survey *survey)
 {
@@ -118,8 +119,8 @@ static rt_err survey_take(
 }
 
 /* ---- choosing ---- */
-/* Returns the first slot with this verdict, or PS_VIEW_SLOTS if there is none. For AC_SLOT_OURS,
- * returns the slot that was claimed last. */
+/* Returns the first slot that the survey has classified as `verdict`, or PS_VIEW_SLOTS if there is
+ * none. For AC_SLOT_OURS, returns the slot that this cluster claimed most recently. */
 static uint32_t survey_find(const struct survey *survey, enum ac_projection_verdict verdict)
 {
 	uint32_t found = PS_VIEW_SLOTS;
@@ -397,13 +398,14 @@ bool ac_projection_runner_keep_slot(struct ac_projection_runner *runner)
 		return slot_give_up(runner, err, "");
 	}
 	if (err != RT_OK || now < slot_state->measure_ns) {
-		return true; /* The heartbeat reports database failures. */
+		/* Ignore a database error here: the runner's periodic heartbeat reports it. */
+		return true;
 	}
 	slot_state->measure_ns = now + MEASURE_MS * RT_NS_PER_MS;
 	ac_projection_runner_measure(runner);
 	if (slot_state->slot > 0 && !runner->status.feed_waits && slot_first_is_ours(runner)) {
 		err = runner->outdated ? RT_OK : ps_view_leave(runner->view, &info);
-		RT_MAYBE(err != RT_OK); /* On failure, the lease just expires. */
+		RT_MAYBE(err != RT_OK); /* On failure, this instance's shard leases just expire. */
 		return slot_give_up(runner, RT_E_FENCED, "");
 	}
 	return true;

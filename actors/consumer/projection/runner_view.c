@@ -1,5 +1,6 @@
-/* runner_view.c - the runner's use of its view: opens it, reads the settings that all instances
- * share, and leases this instance's share of the shards. */
+/* runner_view.c - how the runner, the thread that runs a projection, uses its view. It opens the
+ * view, reads the settings stored there for all instances (processes that write the view), and
+ * leases this instance's share of the shards. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -19,13 +20,15 @@
  * ignored. The limit is ten times the length of a hold, to allow for clock skew. */
 #define HOLD_MAX_MS     600000u
 
-/* The limits at which a transaction is committed although more pages are waiting. A builder batches
- * more events, because no query waits for its rows. */
+/* The event counts and ages at which a transaction is committed although more feed pages are
+ * waiting. A rebuild (BUILD_) batches more events than the live view, because no query waits for
+ * its rows. */
 #define LIVE_EVENTS  32768u
 #define LIVE_AGE_MS  100u
 #define BUILD_EVENTS 262144u
 #define BUILD_AGE_MS 2000u
-/* payload limit; assumes four writers at once */
+/* A transaction is also committed once its events have this many bytes. The memory budget is
+ * divided for four views that write at once. */
 #define BATCH_BYTES  (rt_budget(RT_BUDGET_BATCHES) / 4)
 
 static void runner_view_allocate(struct ac_projection_runner *runner)

@@ -30,7 +30,9 @@ struct ac_adoption {
 	struct ac_run *run; /* NULL once the run has ended or been freed */
 };
 
-/* Returns true if all entries of "$journal" are cached. Otherwise queues reads of the others. */
+/* Returns true if all entries that the entity type "$journal" holds for the run's event (the
+ * commands and steps that an older node or worker recorded) are cached. Otherwise queues reads of
+ * the missing entries. */
 static bool adoption_read(struct ac_journal *journal)
 {
 	bool is_known = ac_journal_read_all(journal, AC_SLOT_COMMAND);
@@ -80,9 +82,10 @@ static void adoption_add_op(
 	free(row.entry.data);
 }
 
-/* Copies the bitmap of the earlier operations that the function had not requested again when it
- * added this entry (Op.unclaimed). In "$journal", the even bits are command numbers and the odd
- * bits are step numbers. In the run, a bit is an index of run->ops. */
+/* Converts the bitmap Op.unclaimed of an operation that an older node recorded in the entity type
+ * "$journal". The bitmap lists the earlier operations that the run's function had not requested
+ * again when it added this one. In "$journal", the even bits stand for command numbers and the odd
+ * bits for step numbers. In the result, bit i stands for run->ops[i]. */
 static void adoption_copy_unclaimed(
 	struct ac_run *run, struct ac_journal *journal, const struct ac_slot *slot)
 {
@@ -237,7 +240,8 @@ void ac_adoption_drop(struct ac_run *run)
 		run->partition->manager->adoptions--;
 		adoption->run = NULL;
 		run->adoption = NULL;
-		if (adoption->request != NULL) { /* Nothing of "$journal" is being read yet. */
+		/* The read of "$journal" has not begun, so `adoption` can be freed now. */
+		if (adoption->request != NULL) {
 			ac_request_cancel(&adoption->request);
 			free(adoption);
 		}

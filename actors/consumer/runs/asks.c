@@ -211,7 +211,8 @@ static bool asks_prepare(struct ac_run_shard *shard, struct ac_run_load *load)
 		if (load->kind->prepare(shard, load)) {
 			return true;
 		}
-		ask_unload(ask); /* The call requests its read again at the next tick. */
+		/* The read cannot start now; the call requests it again at the next tick. */
+		ask_unload(ask);
 	}
 	load->ask = NULL;
 	return false;
@@ -316,7 +317,8 @@ bool ac_ask_may(struct ac_ask *ask, enum ac_verb verb, struct rt_bytes entity)
 	return false;
 }
 
-/* Returns the partition, or NULL if the call has failed or the offset's runs are not loaded. */
+/* Returns the process manager's state in this shard (its partition). Returns NULL if the call has
+ * failed, or if the runs for the events at ask->offset are not loaded yet. */
 static struct ac_partition *ask_find_runs(struct ac_ask *ask, enum ac_verb verb)
 {
 	struct ac_partition *partition = ac_ask_partition(ask);
@@ -463,8 +465,9 @@ static bool ask_may_continue(const struct ac_run *run)
 	       run->head.held || ac_run_is_retrying(run);
 }
 
-/* Returns true if the operator has been shown what a Continue would risk: the run's replay differs
- * from its stored operations, or it is stuck at a command that may already have taken effect. */
+/* Returns true if the run's status already shows the operator what `troupe process continue` would
+ * approve: the run's replay differs from its stored operations, or the run is stuck at a command
+ * that may already have taken effect. */
 static bool ask_has_shown_risk(const struct ac_run *run)
 {
 	bool has = run->head.differs;
@@ -498,8 +501,8 @@ static void ask_change_run(const struct ac_ask *ask, struct ac_run *run)
 		run->head.continued = run->head.continued ||
 				      (ask->call->operation == AC_OP_RUNS_CONTINUE && accepts);
 		if (run->head.held && ask->call->in.position.size == 0) {
-			/* A recovery or restore has suspended the run. Only a token that is not
-			 * limited to some entities may resume it. */
+			/* A recovery or restore has suspended the run. Resuming it needs a token
+			 * that covers all entities, not just some. */
 			run->head.held = false;
 			ac_run_recover(run);
 		}

@@ -11,7 +11,8 @@
 #define LOOKUPS_MAX 5u
 /* a shard remembers a command id for at least this long, even under full load */
 #define DOUBT_MS    2000u
-#define SKEW_MS     1000u /* allowed difference between the clocks of two leaders */
+/* tolerated clock skew between the leaders of a run's shard and of its command's target shard */
+#define SKEW_MS     1000u
 /* A safety margin, in records, within the deduplication window. The target's shard may write this
  * many between confirming that it would deduplicate a command and receiving that command. */
 #define MARGIN      65536u
@@ -71,11 +72,11 @@ static void command_answered(void *owner, const struct ac_call *call)
 	ac_op_settle(op, out->code == TROUPE__CODE__CODE_OK ? AC_OUTCOME(OK) : AC_OUTCOME(REFUSED));
 }
 
-/* Sends the command to its target. An older worker (relay.h) sends its commands itself, so for such
- * a command this only looks up the response by the command id: the call expects an impossible
- * sequence number, and so changes nothing. The run needs the response's log position, or a restore
- * could keep the run's end but lose the command. If a recovery has lost the worker's command, it is
- * really sent. */
+/* Sends the command to its target. An older worker (relay.h) sends its commands itself. For such a
+ * command this function only fetches the stored response by the command id: the call expects an
+ * impossible sequence number, and so changes nothing. The run needs the log position in that
+ * response, or a restore could keep the run's end but lose the command. Only if a recovery has lost
+ * the worker's command does this function send it to be executed. */
 void ac_command_send(struct ac_op *op, ac_request_done *done)
 {
 	const struct ac_run *run = op->run;
@@ -254,9 +255,9 @@ static bool command_may_repeat(struct ac_op *op)
 	return false;
 }
 
-/* Gives the command's id to an older worker that sends commands itself (relay.h). The worker then
- * sends the command even if it has been sent before. So the id is withheld until the target
- * confirms that it would deduplicate a repeat. */
+/* Gives the command's id to a worker with an older SDK, which sends commands itself (relay.h). The
+ * worker then sends the command even if it has been sent before. So the id is withheld until the
+ * target entity's shard confirms that it would deduplicate a repeat. */
 static void command_hand_out(struct ac_op *op)
 {
 	const struct ac_run *run = op->run;

@@ -121,8 +121,8 @@ static void describe_op(struct ac_op *op, struct pr_buffer *text)
 	pr_buffer_printf(text, "%s%s", op->note[0] != '\0' ? ": " : "", op->note);
 }
 
-/* Returns true if a worker that sends its own commands (relay.h) is not given this command's id
- * yet. op->note says why. */
+/* Returns true if the engine still withholds this command's id from a worker with an older package
+ * (relay.h), which sends its commands itself. op->note says why. */
 static bool describe_is_held_back(const struct ac_op *op)
 {
 	return op->row.kind == AC_OP(COMMAND) && op->claimed && op->run->session->is_relayed &&

@@ -60,9 +60,9 @@ void ac_run_finish(struct ac_run *run, const Troupe__Runs__ToNode *message)
 }
 
 /* Returns how long to keep the ended run's row, or 0 to delete it now. Most successful runs without
- * a result need no row: a client that finds none for an event younger than the shortest retention
- * time concludes that the run succeeded. That fails for a run that took long, because its event is
- * old, so such a run is kept. */
+ * a result need no row: if an event is younger than the shortest time for which rows are kept and
+ * has no row, a client concludes that its run succeeded. The event of a run that took long is too
+ * old for that conclusion, so the row of such a run is kept. */
 static uint64_t run_keep_ms(struct ac_run *run, uint64_t time_ms)
 {
 	Troupe__Rows__Checkpoint *checkpoint = &run->partition->checkpoint;

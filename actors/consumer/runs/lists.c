@@ -86,7 +86,8 @@ static void page_add(struct page *page, const struct ac_run *run, const struct a
 	Troupe__Runs__Run *seen = ac_run_describe(run, view, &page->runs->arena);
 	while (seen->n_operations > 1 &&
 		troupe__runs__run__get_packed_size(seen) > PAGE_BYTES * 3) {
-		seen->operations += seen->n_operations / 2; /* Keep the newer half. */
+		/* Keep the newer half of the operations. */
+		seen->operations += seen->n_operations / 2;
 		seen->n_operations -= seen->n_operations / 2;
 	}
 	page->listing.runs[page->listing.n_runs++] = seen;
@@ -276,8 +277,8 @@ static const struct ac_load_kind entity_load = {entity_prepare, entity_work, ent
 
 /* ---- the runs of a process manager ---- */
 
-/* Where a page of the list starts: in a queue of stored runs or, for AC_RUN_QUEUE_OPEN, among the
- * runs in memory after `due.ticket`. */
+/* Where a page of the list of runs starts: at `due` in one of the queues of stored runs or, for
+ * AC_RUN_QUEUE_OPEN, among the runs in memory that come after the log position `due.ticket`. */
 struct cursor {
 	enum ac_run_queue queue;
 	struct ps_due due;

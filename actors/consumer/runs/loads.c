@@ -193,9 +193,9 @@ rt_err ac_load_entity(struct ac_run_load *load, struct rt_bytes entity, struct r
 	return load_named(&walk, entity, from);
 }
 
-/* Loads one run of the queue, and searches for its operation rows even if its main row (Head)
- * counts none. The run's last write may have spanned several records, of which only the first were
- * committed. */
+/* Loads one run of the queue. Searches for the rows of its operations even if its main row (Head)
+ * says that there are none: the run's last write may have spanned several records, of which only
+ * the first few were committed. */
 static bool load_visit_due(void *arg, const struct ps_timer_row *row)
 {
 	const struct rows_walk *walk = arg;

@@ -151,7 +151,8 @@ static void manager_choose_owners(struct ac_manager *manager)
 struct ac_run_session *ac_manager_owner(
 	const struct ac_manager *manager, const struct ac_run_shard *shard)
 {
-	/* Start at a different worker on each thread, to spread the leftover shards evenly. */
+	/* Start at a different worker on each thread. Otherwise the same workers would always get
+	 * the extra shards when the shards do not divide evenly. */
 	const uint32_t turn = shard->rank + TAILQ_FIRST(&manager->runs->led)->index;
 	return manager->owner_count > 0 ? manager->owners[turn % manager->owner_count] : NULL;
 }
@@ -201,8 +202,9 @@ bool ac_manager_is_full(const struct ac_manager *manager)
 	return manager->run_count >= RUNS_MAX || manager->bytes >= BYTES_MAX;
 }
 
-/* If AC_RUN_LOSSES_MAX workers in a row have died while executing a run, that run keeps its backoff
- * even with `retries`. It may be what kills them, and would kill each new worker at once. */
+/* Wakes all runs of the process manager. With `retries`, failed runs are retried at once, except
+ * for a run during which AC_RUN_LOSSES_MAX workers in a row have died. That run may be what kills
+ * them, and would kill each new worker at once. */
 void ac_manager_wake_runs(struct ac_manager *manager, bool retries)
 {
 	struct ac_run_shard *shard;

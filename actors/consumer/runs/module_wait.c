@@ -1,12 +1,14 @@
 /*
- * module_wait.c - stores since when a module's process manager has waited for the feature `runs`.
+ * module_wait.c - stores the time at which a C module's process manager began to wait for the
+ * cluster to enable the feature `runs`.
  *
- * An older node may have sent commands for some events, and stopped before it saved its first
- * position. The process manager then looks new. If its wait outlasts the deduplication window,
- * sending those commands again would double them. adoption.c uses the stored time to detect that.
+ * A node of an older version may have sent the process manager's commands for some events, and
+ * stopped before it saved any position. The process manager then looks new, and will handle those
+ * events again. If it has waited so long that the command ids are no longer deduplicated, those
+ * commands would take effect twice. adoption.c uses the stored time to detect that.
  *
  * The time is a row of the consumers' registry: a Registration without releases, which does not
- * count as a consumer. All threads try to write the row, and the first write wins.
+ * count as a consumer. All shard threads try to write the row, and the first write wins.
  */
 #include <stdio.h>
 

@@ -198,10 +198,11 @@ bool ac_op_can_keep(struct ac_op *op, struct rt_bytes outcome)
 	return outcome.size <= AC_OUTCOME_MAX;
 }
 
-/* Queues the outcomes of commands for the run's function in the order in which it issued the
- * commands, so it stops at the first pending command. Two kinds of pending commands do not stop it:
- * one that a finished replay has not requested again, and one that an older worker (relay.h) sends
- * itself, unless a replay that may take it over is in progress. */
+/* Queues the outcomes of the run's commands for its function, in the order in which the function
+ * issued the commands. A pending command therefore holds back all later outcomes, with two
+ * exceptions. The first is a command that the function did not issue again in a replay that has
+ * finished. The second is a command that a worker with an older package (relay.h) sends itself,
+ * unless a replay is in progress that may take the command over. */
 static void ops_order_commands(struct ac_run *run)
 {
 	const bool is_replayed = run->session != NULL && (run->is_idle || run->session->is_relayed);

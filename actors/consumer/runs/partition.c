@@ -258,7 +258,7 @@ static bool partition_may_retire(const struct ac_run *run)
 }
 
 /* A run that a client's call waits for stays in memory. When that call ends it wakes the run, which
- * is then considered again. */
+ * may then be freed by a later pass. */
 void ac_partition_retire(struct ac_partition *partition)
 {
 	struct ac_run *run;

@@ -21,9 +21,9 @@ struct ac_permits {
 	Troupe__Runs__Limit *limit;
 	TAILQ_HEAD(, ac_op) waiting;
 	uint32_t wanted, held;
-	/* Permits of attempts that may still be running, although this thread has dropped their
-	 * runs. They count as held until `lingering_ms`, by when the runs' new leader has reported
-	 * them. */
+	/* Permits (slots of a concurrency limit) of step attempts that may still be running,
+	 * although this thread has dropped their runs. They count as held until `lingering_ms`, by
+	 * when the runs' new leader has reported them as its own. */
 	uint32_t lingering;
 	uint64_t lingering_ms;
 

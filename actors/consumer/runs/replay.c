@@ -160,9 +160,9 @@ static bool replay_counts(const struct ac_op *op)
 
 static bool replay_is_related(const struct ac_run *run, struct ac_op *old, struct ac_op *now)
 {
-	/* Unchanged code can request a different operation only if a race with something that is
-	 * not stored, such as a plain timer, has ended differently. The new operation may then
-	 * replace any unclaimed one, of whatever kind. */
+	/* Unchanged code can request a different operation only if it raced against something that
+	 * the run does not store, such as its language's own timer, and the winner differs this
+	 * time. The new operation may then replace any unclaimed one, of whatever kind. */
 	if (!old->claimed && run->head.release == run->session->release &&
 		((old->row.flags | now->row.flags) & AC_FLAG_FOREIGN) != 0) {
 		return true;
@@ -173,9 +173,9 @@ static bool replay_is_related(const struct ac_run *run, struct ac_op *old, struc
 			       : strcmp(old->row.type, now->row.type) == 0);
 }
 
-/* Returns a stored operation of which the requested operation `now` may be a changed form, or NULL.
- * A stored command that another request has matched only approximately (AC_ENTRY_SIMILAR) still
- * counts, since either request may be its real match. */
+/* Returns a stored operation of which `now`, the operation that the replay requests, may be a
+ * changed form; or NULL. A stored command that an earlier request matched only approximately
+ * (AC_ENTRY_SIMILAR) can be returned too, since `now` may be its real match. */
 static struct ac_op *replay_find_conflict(const struct ac_run *run, struct ac_op *now)
 {
 	for (uint32_t i = 0; replay_counts(now) && !run->head.continued && i < run->op_count; i++) {
@@ -245,8 +245,8 @@ static void replay_abandon(struct ac_op *op)
 	}
 }
 
-/* Matches a requested operation to a stored one that is at least `least` alike, and that this
- * replay has not matched yet. Returns false if there is none. */
+/* Matches an operation that the worker requests to a stored one that this replay has not matched
+ * yet, and whose similarity to it is `least` or higher. Returns false if there is none. */
 static bool replay_match(struct ac_run *run, struct ac_claim *claim, enum ac_likeness least)
 {
 	struct ac_op *now = claim->op;
@@ -388,9 +388,9 @@ void ac_replay_cancel(struct ac_run *run, uint32_t number)
 
 /* ---- foreign operations ---- */
 
-/* Returns how long a replay waits for the function to repeat an operation that followed something
- * unrecorded, such as a plain timer: as long as the first execution took to reach it, plus
- * HOLD_MS. */
+/* Returns how long a replay waits for the function to request a stored operation again. That is
+ * HOLD_MS, plus the time that the first execution took to reach the operation if the function had
+ * first waited for something unrecorded, such as a timer of its own language. */
 static uint64_t replay_grace_ms(const struct ac_run *run, const struct ac_op *op)
 {
 	uint64_t since_ms = run->head.started_ms;
@@ -503,9 +503,10 @@ static bool replay_is_ignored(struct ac_run *run)
 	return true;
 }
 
-/* Each operation has a bitmap of the stored operations that were unclaimed when it was added
- * (Op.unclaimed). If one of them is still unclaimed at the function's end, the newer operation has
- * replaced it. The bitmap is stored, so every later replay finds the same difference. */
+/* Each operation stores a bitmap (Op.unclaimed) of the older operations that the run's function had
+ * not requested again when this operation was added. If the function ends and still has not
+ * requested one of them, the newer operation has replaced that one. Since the bitmap is stored,
+ * every later replay finds the same difference. */
 bool ac_replay_may_end(struct ac_run *run)
 {
 	if (replay_is_ignored(run)) {

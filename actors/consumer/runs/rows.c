@@ -12,14 +12,17 @@
 #include "runtime/base/array.h"
 
 #define RECORD_BYTES  (768u * 1024u)
-#define RECORD_CAUSES 48u   /* this many causes always fit into PS_DEPENDS_MAX */
+/* the most causes in a record's `depends_on`; so many always fit into PS_DEPENDS_MAX */
+#define RECORD_CAUSES 48u
 #define INLINE_BYTES  2048u /* most bytes of operations stored in the run's main row (Head) */
 #define ROW_BYTES     1024u /* upper bound for a row's size, without payloads and errors */
 #define SOON_MS       50u
 /* how long storing an operation's outcome may be delayed, so that one write also stores the run's
  * next operation */
 #define NEXT_MS       1000u
-#define SLOW_MS       1000u /* a run gets a row after this time, so the checkpoint can pass it */
+/* A run that is unfinished after this time is stored as a row, so that the process manager's
+ * checkpoint can advance past the run's event. */
+#define SLOW_MS       1000u
 /* the same delay as SLOW_MS, but for a queued run; longer, because its row is costly to reload */
 #define SPILL_MS      5000u
 #define HEAD_OPS      9u /* field number of Head.ops */
@@ -170,7 +173,8 @@ void ac_run_changed(struct ac_run *run, bool is_urgent)
 	ac_partition_flush_in(run->partition, is_urgent ? 0 : SOON_MS);
 }
 
-/* Sets a row of the run's entity, or clears it if `queue` is empty. */
+/* Writes one row of the runs' state under the entity that triggered them, or deletes the row if
+ * row.queue is empty. */
 static void rows_put_message(
 	const struct ac_run_entity *entity, const struct ac_run_name *name, struct ps_timer row)
 {
@@ -291,7 +295,8 @@ static void rows_put_run(struct ac_run *run)
 	} else if (run->stored != AC_RUN_QUEUE_NONE) {
 		const struct ac_run_name name = rows_name(run, AC_RUN_NO_OP);
 		if (run->apart > 0) {
-			/* The run's main row must never count operation rows that are gone. */
+			/* First set the count of operations in the run's main row to 0, because
+			 * that row must never count operation rows that are gone. */
 			rows_put_head(run, AC_RUN_QUEUE_ENDED, 1, 0);
 			rows_clear_ops(run, 0);
 		}
@@ -353,9 +358,10 @@ bool ac_partition_must_pass(const struct ac_partition *partition)
 	return run == NULL || run->offset != first->offset;
 }
 
-/* Returns the offset to which the checkpoint can advance: every run up to it has ended, or is or
- * will be stored. While no worker is connected, the checkpoint stops at the last run, because the
- * next worker's release may follow events that the current release ignores. */
+/* Returns the offset to which the process manager's checkpoint in this shard can advance: every run
+ * triggered up to that offset has ended, or is or will be stored. While no worker is connected, the
+ * checkpoint does not pass the last event that began a run, because the next worker's release may
+ * react to events that the current release ignores. */
 static uint64_t rows_find_checkpoint(struct ac_partition *partition)
 {
 	uint64_t passed = partition->checkpoint.offset;

@@ -17,7 +17,7 @@
 
 #define RETRY_MS        250u
 #define RETRY_MAX_MS    30000u
-#define LOSS_MS         2000u /* backoff for a run during which workers have died */
+#define LOSS_MS         2000u /* backoff for a run whose workers have died while executing it */
 #define LOSS_MAX_MS     300000u
 #define NO_TIME_MS      20u /* retry interval while the cluster's time is unknown */
 #define LOGGED_EVERY_MS 1000u
@@ -316,7 +316,9 @@ static bool run_is_admitted(struct ac_run *run, struct ac_run_session *session)
 			session->join->worker);
 	} else if (!ac_readers_admit(
 			   &session->readers, manager->registration, &run->trigger, &error)) {
-		run->halts += run->halts == 0; /* Do not log: this is normal in a deploy. */
+		/* A nonzero count keeps ac_run_halt from logging this halt, which is normal in a
+		 * deploy. */
+		run->halts += run->halts == 0;
 		ac_run_halt(run, false, "%s", error);
 		free(error);
 	} else {
@@ -361,8 +363,8 @@ void ac_run_start(struct ac_run *run, struct ac_run_session *session)
 	}
 	run->partition->checkpoint.handled = true;
 	if (run->head.started_ms == 0) {
-		/* A run that is unfinished some time after `read_ms` gets a row (rows.c). Time
-		 * spent waiting for a worker does not count. */
+		/* rows.c stores a run that is still unfinished some time after `read_ms`. Restart
+		 * that time here, so that the wait for a worker does not count. */
 		run->read_ms = ac_runs_now_ms(runs);
 		run->head.started_ms = ac_runs_time(runs)->wall_ms;
 	}
@@ -410,9 +412,9 @@ static bool run_may_leave_holder(struct ac_run *run)
 	return true;
 }
 
-/* Finds a worker for the run, or queues the run for the shard's usual worker. The retries of a
- * halted run rotate through all connected releases, since the older code that began the run may be
- * able to finish it. */
+/* Gives the run to a worker, or queues it for the worker to which its shard is assigned. The
+ * retries of a run that has failed (halted) try each connected release in turn, since the older
+ * code that began the run may be able to finish it. */
 static void run_find_worker(struct ac_run *run)
 {
 	struct ac_partition *partition = run->partition;
@@ -576,7 +578,8 @@ enum ac_run_queue ac_run_queue_of(const struct ac_run *run, uint64_t *out_due_ms
 	}
 	if (run->needs_function) {
 		/* The run's function has something to do. If no worker can take the run now, it is
-		 * stored as waiting and already due, so that it is reloaded as soon as one can. */
+		 * stored as waiting and already due, so that it is reloaded as soon as a worker can
+		 * take it. */
 		return ac_manager_is_active(manager) && !ac_manager_is_full(manager)
 			       ? AC_RUN_QUEUE_OPEN
 			       : AC_RUN_QUEUE_WAITING;
@@ -588,7 +591,8 @@ enum ac_run_queue ac_run_queue_of(const struct ac_run *run, uint64_t *out_due_ms
 	return AC_RUN_QUEUE_WAITING;
 }
 
-/* A step with a limit on attempts or time ends by itself, so its failures are not reported. */
+/* Returns true if the run has kept failing, or has hung, for AC_RUN_STALL_MS. The failures of a
+ * step with a limit on attempts or time do not count, because that step ends by itself. */
 bool ac_run_is_retrying(const struct ac_run *run)
 {
 	if (run->retrying != NULL) {

@@ -43,8 +43,8 @@ struct rt_bytes ac_runs_valid_text(struct rt_bytes value, size_t most);
 void ac_runs_keep_string(char **text, struct rt_bytes value);
 void ac_runs_keep_text(char **text, struct rt_bytes value); /* truncates with ac_runs_text */
 void ac_runs_keep_bytes(ProtobufCBinaryData *data, struct rt_bytes value);
-/* Returns true if a line of `permissions` grants `verb` on the entity; for commands, it must cover
- * all command names. Empty `permissions` allow everything. */
+/* Returns true if a line of `permissions` grants `verb` on the entity. A permission to send
+ * commands counts only if it covers all command names. Empty `permissions` allow everything. */
 bool ac_runs_may(struct rt_bytes permissions, enum ac_verb verb, struct rt_bytes entity);
 /* Sends a call to the engine that leads `shard`. */
 void ac_runs_request(struct ac_runs *runs, struct ac_request **slot, uint32_t shard,
@@ -58,8 +58,8 @@ struct ac_manager *ac_manager_new(struct ac_runs *runs, const char *name);
 /* Returns the process manager with this name or alias, or NULL. */
 struct ac_manager *ac_manager_find(const struct ac_runs *runs, struct rt_bytes name);
 void ac_manager_free(struct ac_manager *manager);
-/* Starts rereading the registration and the entity process/NAME. Returns a number that
- * manager->refreshed reaches when both have been read. */
+/* Starts rereading the process manager's registry entry, and its progress in the built-in entity
+ * process/NAME. Returns a number that manager->refreshed reaches when both have been read. */
 uint64_t ac_manager_refresh(struct ac_manager *manager);
 void ac_manager_run(struct ac_manager *manager);
 /* Frees a process manager that is not registered and that nothing has used for a while. */
@@ -95,7 +95,7 @@ void ac_run_sessions_wake_ready(const struct ac_manager *manager);
 void ac_run_session_poll(struct ac_run_shard *shard, struct ac_call *call);
 void ac_run_session_send(struct ac_run_shard *shard, struct ac_call *call);
 enum ac_run_session_end {
-	AC_SESSION_LEFT,    /* the worker runs no attempt any more */
+	AC_SESSION_LEFT,    /* the worker has left, and no longer executes any step of its runs */
 	AC_SESSION_DROPPED, /* the worker may continue in another session */
 	AC_SESSION_LOST
 };
@@ -111,7 +111,8 @@ void ac_run_entity_set_backlog(struct ac_run_entity *entity, bool backlog, uint6
 void ac_run_entity_go_on(struct ac_run_entity *entity);
 void ac_partition_insert(struct ac_partition *partition, struct ac_run *run, struct rt_bytes pid);
 void ac_partition_new(struct ac_manager *manager, struct ac_run_shard *shard);
-/* Frees the partition and its runs. Unwritten changes are lost, as in a crash. */
+/* Frees the partition (one process manager's state in one shard) and its runs. Unwritten changes
+ * are lost, as in a crash. */
 void ac_partition_free(struct ac_partition *partition);
 void ac_partition_run(struct ac_partition *partition);
 void ac_partition_record(
@@ -119,7 +120,8 @@ void ac_partition_record(
 /* Skips ahead to the position that the entity process/NAME stores, if that is past this partition's
  * own checkpoint. */
 void ac_partition_follow_progress(struct ac_partition *partition);
-/* Returns the next run in memory at this offset after `after`, which may be NULL. */
+/* Iterates over the in-memory runs of the events in the record at `offset`. Pass the previous
+ * result as `after`, or NULL to begin. Returns NULL at the end. */
 struct ac_run *ac_partition_find(
 	const struct ac_partition *partition, uint64_t offset, const struct ac_run *after);
 struct ac_run *ac_partition_find_at(
@@ -127,16 +129,19 @@ struct ac_run *ac_partition_find_at(
 /* Returns the run that these loaded rows describe. If it is not in memory, adds it to the
  * partition, the state of one process manager in one shard. */
 struct ac_run *ac_partition_take(struct ac_partition *partition, const struct ac_found *found);
-/* Lets the entity's later runs start. */
+/* Stops this run from blocking the runs for later events of the same entity, so that they can
+ * start. */
 void ac_partition_release(struct ac_run *run);
 void ac_run_entity_changed(struct ac_run_entity *entity);
 void ac_run_entity_tidy(struct ac_run_entity *entity);
 /* Frees those runs of the partition (one process manager's runs in one shard) that have nothing to
  * do and no unsaved changes. */
 void ac_partition_retire(struct ac_partition *partition);
-/* Returns true if the partition is about to read the events up to this offset. */
+/* Returns true if the partition (one process manager in one shard) is about to read the events up
+ * to this offset. */
 bool ac_partition_is_reading(const struct ac_partition *partition, uint64_t offset);
-/* Returns the shortest retention time that any ended run of the partition has had. */
+/* Returns the shortest time for which any ended run of the partition (one process manager's runs in
+ * one shard) was to be kept. */
 uint64_t ac_partition_keep_ms(const struct ac_partition *partition);
 /* Returns the offset up to which all runs have ended or no longer block their entities. */
 uint64_t ac_partition_reached(const struct ac_partition *partition);
@@ -161,7 +166,8 @@ void ac_run_add_bytes(struct ac_run *run, size_t bytes);
 void ac_run_start(struct ac_run *run, struct ac_run_session *session);
 /* Ends the current execution of the run's function in its worker, without telling the worker. */
 void ac_run_detach(struct ac_run *run);
-/* Ends the execution in the worker, if there is one, and tells the worker. */
+/* Ends the current execution of the run's function in its worker, if there is one, and tells the
+ * worker. */
 void ac_run_evict(struct ac_run *run, const char *error);
 /* Clears the run's halt, after a replay has got past the failure. */
 void ac_run_recover(struct ac_run *run);
@@ -189,28 +195,30 @@ void ac_op_clean_up(struct ac_op *op);
 /* Marks the operation as needing to be written. If `gates` is true, it is written at once, and the
  * operation makes no progress until that write is committed. */
 void ac_op_append(struct ac_run *run, struct ac_op *op);
-/* Marks the operation as needing to be written. With `gates`, it is written at once, and does not
- * go on until that write is committed. */
+/* Marks the operation as needing to be written to the log. If `gates` is true, it is written at
+ * once, and the operation makes no progress until that write is committed. */
 void ac_op_changed(struct ac_op *op, bool gates);
 /* Finishes a pending operation with this outcome. Cancels its call in flight, and returns any
  * permit that it holds for a concurrency limit. */
 void ac_op_settle(struct ac_op *op, Troupe__Runs__Outcome outcome);
 /* Notes a failure of op->request, and sets the time of its retry. */
 void ac_op_failed(struct ac_op *op, const struct ac_call *call);
-/* Records a failure and returns false if an event or reply is too large to store as an outcome. */
+/* Returns true if `outcome`, an event or a reply, is small enough to be stored with the operation
+ * (AC_OUTCOME_MAX). Otherwise records a failure of the operation, and returns false. */
 bool ac_op_can_keep(struct ac_op *op, struct rt_bytes outcome);
 /* Does what is due for all operations of the run. */
 void ac_ops_run(struct ac_run *run);
 const Troupe__Journal__Entry *ac_op_entry(struct ac_op *op);
-/* Describes the operation for a message, and how it differs from `other`, which may be NULL. */
+/* Writes a description of the operation for an error message, including how it differs from
+ * `other`, which may be NULL. */
 void ac_op_describe(struct ac_op *op, struct ac_op *other, char out[AC_ENTRY_TEXT]);
 
 /* ---- replay.c ---- */
 /* Handles an operation that the worker requests: matches it to a stored one, or holds it back for
  * ac_replay_admit. */
 void ac_replay_claim(struct ac_run *run, const Troupe__Runs__ToNode *message);
-/* Returns the operation that the worker knows by this number; NULL if unknown or not admitted
- * yet. */
+/* Returns the operation that the worker knows by this number. Returns NULL if there is none, or if
+ * it is new and ac_replay_admit has not added it to the run yet. */
 struct ac_op *ac_replay_op(const struct ac_run *run, uint32_t number);
 void ac_replay_cancel(struct ac_run *run, uint32_t number);
 /* Adds to the run the requested operations that matched no stored one. Halts the run instead if
@@ -245,7 +253,8 @@ void ac_step_run(struct ac_op *op);
 void ac_step_attempted(struct ac_op *op, const Troupe__Runs__ToNode *message);
 void ac_step_fail(struct ac_op *op, struct rt_bytes error, bool is_final);
 bool ac_step_is_bounded(const struct ac_op *op); /* true if it has a limit on attempts or time */
-/* Updates a stored step with the options of `now`, the same step in a replay. */
+/* Replaces the options and timeout of the stored step `op` by those of `now`, which is the same
+ * step as the current replay has requested it. */
 void ac_step_take_options(struct ac_op *op, struct ac_op *now);
 /* Tells the worker that ran the step's last attempt to abort and forget that attempt. */
 void ac_step_forget(struct ac_op *op);
@@ -297,7 +306,8 @@ void ac_partition_add_cause(struct ac_partition *partition, uint32_t shard, uint
 /* Writes the changed runs of a partition (one process manager in one shard), and advances its
  * checkpoint. Returns false if it cannot write now. */
 bool ac_partition_flush(struct ac_partition *partition);
-/* Like ac_partition_flush, but skips runs whose functions are about to change them again. */
+/* Like ac_partition_flush, but may postpone writing a run that a worker is busy with, so that one
+ * write also covers the run's next change. */
 void ac_partition_flush_due(struct ac_partition *partition);
 /* Returns true if the partition should be flushed now, because its checkpoint could then advance
  * past the oldest run that holds it back. If a flush is already scheduled, returns true only if
@@ -305,9 +315,11 @@ void ac_partition_flush_due(struct ac_partition *partition);
 bool ac_partition_must_pass(const struct ac_partition *partition);
 /* Notes that the record being built depends on the record at `offset` in the shard `other`. */
 void ac_run_rows_add_cause(struct ac_run_shard *shard, uint32_t other, uint64_t offset);
-/* Returns true if about this many bytes of rows may be written to the shard now. */
+/* Returns true if runs may write about `bytes` of rows now: this node leads the shard, and the
+ * shard accepts writes. While disk space is low, the bytes are charged to the disk reserve. */
 bool ac_run_rows_may_write(struct ac_run_shard *shard, size_t bytes);
-/* Adds a row to the record that is being built. A row without a due time is cleared. */
+/* Adds a row to the log record that is being built. Runs are stored in the format of timers, so a
+ * row whose due time is 0 deletes the stored row of that name. */
 void ac_run_rows_add(struct ac_run_shard *shard, const struct ps_timer *row);
 /* Appends the record being built, unless it is empty. Returns the shard's last offset. */
 uint64_t ac_run_rows_write(struct ac_run_shard *shard);
@@ -321,16 +333,19 @@ struct rt_bytes ac_load_copy(struct ac_run_load *load, struct rt_bytes bytes);
 /* Returns NULL, with load->err set, if the row is malformed. */
 void *ac_load_unpack(struct ac_run_load *load, const ProtobufCMessageDescriptor *descriptor,
 	struct rt_bytes what);
-/* Sets up the load to read this partition's runs. */
+/* Sets up `load`, a read of runs from disk, to read the partition: one process manager's runs in
+ * one shard. */
 void ac_load_set_partition(struct ac_run_load *load, struct ac_partition *partition);
-/* The next four run on a reader thread. The first two add up to load->most runs to load->found. */
+/* The next four functions run on a reader thread. The first two append runs to load->found, at most
+ * load->most of them. */
 rt_err ac_load_queue(
 	struct ac_run_load *load, enum ac_run_queue queue, struct ps_due from, uint64_t until_ms);
 /* Reads the entity's runs whose names begin with `prefix`, starting at the name `from`. If `queue`
  * is not AC_RUN_QUEUE_NONE, reads only runs in that queue. */
 rt_err ac_load_entity(struct ac_run_load *load, struct rt_bytes entity, struct rt_bytes prefix,
 	struct rt_bytes from, enum ac_run_queue queue);
-/* Reads a row of AC_RUNS_PID. *out is NULL if there is none. */
+/* Reads and unpacks one of the rows that belong to no entity, and are stored under the persistence
+ * id AC_RUNS_PID, such as a process manager's checkpoint. *out is NULL if no row has this name. */
 rt_err ac_load_own_row(struct ac_run_load *load, struct rt_bytes name,
 	const ProtobufCMessageDescriptor *descriptor, void **out);
 /* Returns event `seq` of a record as an EventPage in the arena; empty if the record lacks it. */
@@ -341,7 +356,8 @@ struct rt_bytes ac_load_page(struct ac_run_load *load, uint64_t offset,
 void ac_modules_init(struct ac_runs *runs);
 void ac_modules_done(struct ac_runs *runs);
 struct ac_module *ac_modules_find(const struct ac_runs *runs, const char *name);
-/* Gives each module its process manager and its session, once the feature `runs` is on. */
+/* Once the feature `runs` is on, creates for each process manager in a C module its struct
+ * ac_manager, and a session like a worker's. */
 void ac_modules_run(struct ac_runs *runs);
 /* Returns a registration for the module, like a worker's in the registry. The caller frees it. */
 Troupe__Consumer__Registration *ac_module_registration(
@@ -363,8 +379,9 @@ uint64_t ac_module_wait_since_ms(
 	const struct ac_module *module, const Troupe__Consumer__Table *registry);
 
 /* ---- renames.c ---- */
-/* Sets `out` to the name of a process manager that the node no longer has, and that has handled
- * this shard's events with the same code hash (`likeness`), or to "". Runs on a reader thread. */
+/* Looks for a process manager's former name: one that the node no longer has, and under which code
+ * with the hash `likeness` has handled this shard's events. Sets `out` to that name, or to "". Runs
+ * on a reader thread. */
 rt_err ac_renames_find(struct ac_run_load *load, const struct ac_registry *registry,
 	uint64_t likeness, char out[AC_PROCESS_NAME_MAX + 1]);
 /* Stores the C module's current code hash in the process manager's checkpoint. A rename is later
@@ -428,7 +445,8 @@ bool ac_ask_wait(struct ac_ask *ask);
 bool ac_ask_result(struct ac_ask *ask);
 bool ac_ask_change(struct ac_ask *ask); /* handles Cancel, Skip and Continue */
 bool ac_ask_list(struct ac_ask *ask);
-bool ac_ask_list_at(struct ac_ask *ask); /* handles the call Runs with an offset */
+/* handles a Runs call that lists the runs of the events at one log offset */
+bool ac_ask_list_at(struct ac_ask *ask);
 bool ac_ask_status(struct ac_ask *ask);
 extern const struct ac_load_kind ac_load_asks;
 /* Responds to the call with the runs that handle the events at the log offset that its request (the
@@ -444,7 +462,8 @@ struct ac_run_view {
 /* Describes a run for operators, in the arena. */
 Troupe__Runs__Run *ac_run_describe(
 	const struct ac_run *run, const struct ac_run_view *view, struct rt_arena *arena);
-/* The next two functions need a run that is in a partition. */
+/* The next two functions need run->partition, the process manager's state in the run's shard, to be
+ * set. */
 struct ac_run_view ac_run_view_of(const struct ac_run *run, bool with_operations);
 Troupe__Runs__Run *ac_run_describe_own(
 	const struct ac_run *run, bool with_operations, struct rt_arena *arena);

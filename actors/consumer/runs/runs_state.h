@@ -71,7 +71,9 @@ struct ac_run_shard;
 TAILQ_HEAD(ac_run_list, ac_run);
 
 struct ac_op {
-	Troupe__Rows__Op row; /* type, id, name and entry point into `bytes`; the rest is owned */
+	/* The operation as it is stored. Its fields type, id, name and entry point into `bytes`;
+	 * its other pointers own their memory. */
+	Troupe__Rows__Op row;
 	struct ac_run *run;
 	/* `row` in serialized form, cached for the run's next write; empty if `row` has changed
 	 * since. */
@@ -101,13 +103,16 @@ struct ac_op {
 	/* Hashes of the values in a command's payload, for comparing commands; computed on first
 	 * use. */
 	Troupe__Journal__Entry *entry;
-	/* The requested command that a replay matched to this one, if their payloads differ. */
+	/* If a replay matched this stored command to a requested command with a different payload:
+	 * the requested command's hashes. */
 	Troupe__Journal__Entry *similar;
-	char *note; /* what the operation waits for, or its request's error; not stored */
+	/* text that says what the operation waits for, or why its call failed; only in memory */
+	char *note;
 
 	/* The following fields are for an operation that is a recorded step. */
 	Troupe__Runs__StepOptions *options; /* NULL if the step has none */
-	/* the worker that must still be told to forget the step's attempt, or 0 */
+	/* The worker that must still be told that the step's attempt is over, so that it aborts and
+	 * forgets the attempt; 0 if none. */
 	uint64_t forgets;
 	struct ac_permits *permits; /* set while the step has or wants a permit */
 	TAILQ_ENTRY(ac_op) in_permits;
@@ -134,8 +139,9 @@ struct ac_run_entity {
 	uint32_t runs;              /* number of the entity's runs in memory */
 	/* how many of the runs in memory are also stored in AC_RUN_QUEUE_QUEUED */
 	uint32_t queued_rows;
-	/* If `backlog` is set, some of the entity's queued runs may be only on disk. Those up to
-	 * the log position `loaded` (see ac_run_place) are all in memory. */
+	/* If `backlog` is set, some of the entity's queued runs may be only on disk. The runs whose
+	 * events are at or before the log position `loaded` (see ac_run_place) are all in
+	 * memory. */
 	bool backlog;
 	uint64_t loaded;
 	/* Among the runs that block this entity's later runs, and that had already started when
@@ -157,7 +163,9 @@ struct ac_claim {
 	 * owns it. */
 	bool is_held;
 	bool is_cancelled;
-	uint64_t held_ms; /* since when `op` has conflicted with a stored operation, or 0 */
+	/* when `op` was first found to conflict with one of the run's stored operations; 0 if
+	 * never */
+	uint64_t held_ms;
 };
 
 struct ac_run {
@@ -172,8 +180,10 @@ struct ac_run {
 	struct ac_op **ops;
 	uint32_t op_count, op_cap;
 	uint32_t commands, steps, next_slot;
-	bool is_damaged;      /* the row of an operation is missing */
-	struct rt_bytes page; /* the triggering event as an EventPage; empty if unneeded or gone */
+	bool is_damaged; /* the row of an operation is missing */
+	/* the triggering event as a serialized EventPage; empty if it is not needed, or was removed
+	 * from the log */
+	struct rt_bytes page;
 	struct pr_event trigger; /* points into `page` */
 	size_t bytes;
 
@@ -183,14 +193,21 @@ struct ac_run {
 	bool is_in_window, is_holder, is_due, is_dirty, is_ready, is_committing, is_retiring;
 	struct rt_timer timer;
 	uint64_t next_ms; /* during ac_run_advance: when to advance again */
-	uint64_t read_ms; /* when the run entered memory, or first went to a worker */
+	/* when the run was created or loaded into memory; set again when it first goes to a
+	 * worker */
+	uint64_t read_ms;
 
-	enum ac_run_queue stored; /* the queue that the run's row is in */
+	/* the queue (run_rows.h) under which the run's row was last stored */
+	enum ac_run_queue stored;
 	uint64_t stored_due_ms;
-	uint64_t write_ms; /* while the run is dirty: how late its row may be written */
-	/* Log offsets: of the run's last write, and of the record whose commit it waits for. */
+	/* while the run has unwritten changes: the latest time at which to write them */
+	uint64_t write_ms;
+	/* operations below this index are stored in rows of their own, later ones inside the run's
+	 * row */
 	uint64_t written, awaited;
-	uint32_t apart; /* the operations below this index have rows of their own */
+	/* The operations below this index are stored in rows of their own, and the others inside
+	 * the run's main row. */
+	uint32_t apart;
 	uint32_t last_order;
 	/* its stored row says that it is queued behind another run, so it may leave memory */
 	bool is_spilled;
@@ -200,9 +217,11 @@ struct ac_run {
 	/* an older release ignored the event, so retry the run only on a worker of the newest
 	 * release */
 	bool newest_only;
-	bool has_no_handler; /* the run has ended without going to a worker */
-	bool goes_to_owner;  /* the next replay must use the newest release */
-	bool is_unserved;    /* only in listings: the run is due, but has no worker */
+	/* the run has ended without going to a worker, as when no handler is declared for its
+	 * event */
+	bool has_no_handler;
+	bool goes_to_owner; /* the next replay must use the newest release */
+	bool is_unserved;   /* only in listings: the run is due, but has no worker */
 	/* The run's earlier operations were read from the entity type "$journal", where older nodes
 	 * recorded them (adoption.c). */
 	bool is_adopted;
@@ -210,8 +229,10 @@ struct ac_run {
 	/* How long to keep the run after it has ended, as the worker's END message requests; 0 for
 	 * the default. */
 	uint64_t keep_ms;
-	uint64_t retry_ms;  /* when to retry the run after it was halted */
-	uint64_t holder_ms; /* until when a disconnected worker keeps its attempts, or 0 */
+	uint64_t retry_ms; /* when to retry the run after it was halted */
+	/* Until when the run waits for a disconnected worker that was running one of its steps,
+	 * before that attempt counts as failed; or 0. */
+	uint64_t holder_ms;
 	struct ac_adoption *adoption;
 
 	/* The current execution of the run's function in a worker. */
@@ -229,8 +250,10 @@ struct ac_run {
 	 * 0. The replay waits if that operation followed something that the run does not record,
 	 * such as a timer of the worker's own. */
 	uint64_t grace_ms;
-	uint64_t moved_ms;    /* when the function last got an outcome, or sent a message */
-	char *retrying;       /* what an older worker (relay.h) says that it retries, or NULL */
+	uint64_t moved_ms; /* when the function last got an outcome, or sent a message */
+	/* the operation that a worker with an older package (relay.h) reports it is retrying, or
+	 * NULL */
+	char *retrying;
 	uint64_t retrying_ms; /* since when `retrying` has been set */
 };
 
@@ -268,8 +291,8 @@ struct ac_partition {
 	uint64_t settled;
 	uint64_t read;     /* each triggering event up to this offset has a run, or is done */
 	uint64_t flush_ms; /* when to write the dirty runs; UINT64_MAX if there are none */
-	/* For each queue of rows (run_rows.h), the first row that has not been loaded. Earlier rows
-	 * belong to runs that are in memory. */
+	/* For each queue in which runs are stored on disk (run_rows.h), the first row that has not
+	 * been loaded. Earlier rows belong to runs that are in memory. */
 	struct ps_due fronts[AC_RUN_QUEUE_ENDED + 1];
 
 	struct ac_run_list runs;   /* all runs in memory */
@@ -277,7 +300,9 @@ struct ac_partition {
 	struct ac_run_list dirty, ready, committing, retiring;
 	uint32_t window_count, ready_count, backlogs;
 	TAILQ_HEAD(, ac_run_entity) entities, changed, hungry;
-	struct pr_shard_offset *causes; /* records that the unwritten outcomes depend on */
+	/* the records that caused the outcomes of operations not yet written; the next record that
+	 * is written depends on them */
+	struct pr_shard_offset *causes;
 	uint32_t cause_count, cause_cap;
 };
 
@@ -295,7 +320,8 @@ struct ac_module {
 	Troupe__Consumers__Join join; /* borrows its strings from the C module */
 	struct ac_projection_page page;
 	uint64_t refused;
-	uint64_t likeness; /* code hash, from ac_module_likeness */
+	/* code hash by which a renamed process manager is recognized (ac_module_likeness) */
+	uint64_t likeness;
 	/* The next fields are used while the module waits for the feature `runs`
 	 * (module_wait.c). */
 	struct ac_runs *runs;
@@ -317,9 +343,10 @@ struct ac_manager {
 	uint32_t key;
 	struct ac_partition **partitions; /* by shard; NULL for shards not led here */
 
-	Troupe__Consumer__Registration *registration; /* NULL if the registry has none */
-	/* The state of the entity process/NAME. It is read last, so it is NULL until the
-	 * registration and `finished` have been read too. */
+	/* this process manager's entry in the registry of consumers; NULL if it has no entry */
+	Troupe__Consumer__Registration *registration;
+	/* The process manager's progress, as the entity process/NAME stores it. It is read last, so
+	 * it is NULL until `registration` and `finished` have been read too. */
 	Troupe__Process__Progress *progress;
 	/* By shard: the events after the checkpoint that a node from before the feature `runs` had
 	 * already finished. NULL until read. */
@@ -414,8 +441,9 @@ struct ac_run_load {
 	rt_err err;
 	struct rt_errinfo info;
 
-	void *owner, *request; /* private to `kind`; `request` is in the arena */
-	struct ac_ask *ask;    /* the call that the load is for, or NULL */
+	/* for the callbacks of `kind` to use; `request` is allocated in `arena` */
+	void *owner, *request;
+	struct ac_ask *ask; /* the call that this disk read serves, or NULL */
 	struct rt_bytes process;
 	bool json, wants_triggers, is_unbounded;
 	uint32_t most;
@@ -440,13 +468,17 @@ struct ac_watches {
 	 * offset have been woken. `saved` is the value of `matched` that was last written to the
 	 * log. */
 	uint64_t matched, saved;
-	uint64_t hit; /* offset of the last committed record that some watch may match */
+	/* Offset of the last committed record with an event that a waiting run may want, because
+	 * the record passed `filter`. */
+	uint64_t hit;
 	uint64_t written;
 	/* If the record after `matched` has more watches than one batch can wake: the row name of
 	 * the last watch that was woken. */
 	char cursor[PS_TIMER_NAME_MAX + 1];
 	struct ps_due front;
-	uint64_t added_ms; /* earliest expiry of the watches added since the last load began */
+	/* the earliest expiry time among the watches that were added since the last read of watches
+	 * from disk began; UINT64_MAX if none */
+	uint64_t added_ms;
 	/* the calls that are waking runs and are not confirmed yet, or NULL */
 	struct ac_wakes *wakes;
 };
@@ -488,9 +520,12 @@ struct ac_runs {
 	bool is_stopped, is_posted, is_ticking;
 	struct rt_post post;
 	struct rt_timer tick;
-	int64_t lead_ms; /* cluster time minus monotonic time, at the last check */
+	/* Cluster time minus monotonic time, as last noted. If the difference jumps, the runs are
+	 * woken. */
+	int64_t lead_ms;
 
-	struct ac_request_port requests; /* queues its calls in `outgoing` */
+	/* the port through which the engine makes calls; it queues them in `outgoing` */
+	struct ac_request_port requests;
 	struct ac_calls outgoing;
 
 	struct ac_run_shard **shards; /* by shard; NULL if the thread has never led the shard */
@@ -521,7 +556,8 @@ struct ac_ask {
 	struct ac_run_shard *shard;
 	TAILQ_ENTRY(ac_ask) in_shard, in_loading, in_due;
 	struct ac_call *call;
-	/* Returns false while the call must wait. Runs again when `is_due`, and at each tick. */
+	/* Tries to complete the call, and returns false while the call must wait. It is then called
+	 * again when `is_due` is set, and at each tick. */
 	bool (*handle)(struct ac_ask *ask);
 	void *message;
 	struct ac_manager *manager; /* NULL if the call names none */
@@ -578,7 +614,8 @@ static inline bool ac_op_is_pending(const struct ac_op *op)
 	return op->row.outcome == AC_OUTCOME(NONE) && op->row.kind != AC_OP(PATCH);
 }
 
-/* Returns true if the operation's row, and all outcomes before it, are committed. */
+/* Returns true if the operation's row is committed, and so are all earlier outcomes of its run's
+ * operations. */
 static inline bool ac_op_is_durable(const struct ac_op *op)
 {
 	return op->gate <= op->run->partition->shard->shard->committed;

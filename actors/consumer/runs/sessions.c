@@ -274,8 +274,10 @@ void ac_run_session_tell(struct ac_run_session *session, const Troupe__Runs__ToW
 	ac_runs_wake(session->manager->runs);
 }
 
-/* A worker has a session with every thread of the cluster. Each thread starts only its share of
- * ALL_STARTS runs, so that the time to serve all sessions once does not grow with the cluster. */
+/* Returns true if the session can take another run. A worker has a session with every shard thread
+ * of the cluster. Each thread starts only a share of ALL_STARTS runs, in proportion to the shards
+ * that it leads, so that the time in which the worker serves all its sessions once does not grow
+ * with the cluster. */
 bool ac_run_session_has_capacity(const struct ac_run_session *session)
 {
 	const struct ac_runs *runs = session->manager->runs;
@@ -435,8 +437,9 @@ static struct rt_bytes session_denial(struct rt_bytes *denials, size_t message)
 	return rt_bytes_of(at, (size_t)(end - at));
 }
 
-/* Records the text with which an older worker (relay.h) reports that it is retrying something; an
- * empty text clears it. The text belongs to the run, because the run may have no operation yet. */
+/* Sets run->retrying to the text with which a worker with an older package (relay.h) reports that
+ * it is retrying something; an empty text clears the field. The text is kept in the run and not in
+ * an operation, because the run may have no operation yet. */
 static void session_take_retrying(struct ac_run *run, const char *text)
 {
 	if (run->retrying == NULL) {
@@ -530,7 +533,8 @@ void ac_run_session_send(struct ac_run_shard *shard, struct ac_call *call)
 	struct ac_run_session *session =
 		send != NULL ? session_find(runs, send->session, call) : NULL;
 	if (session != NULL && send->n_messages > 0 && send->number > session->received + 1) {
-		ac_run_session_end(session, AC_SESSION_DROPPED); /* An earlier Send was lost. */
+		/* A gap in the numbers: an earlier Send call was lost. */
+		ac_run_session_end(session, AC_SESSION_DROPPED);
 		run_session_fail_ended(call);
 	} else if (session != NULL) {
 		struct ac_manager *manager = session->manager;

@@ -2,7 +2,7 @@
 #include "actors/consumer/runs/runs_core.h"
 #include "actors/entity/reply.h"
 
-#define SETTLE_MS 500u /* how long the call waits for reads and commits in flight */
+#define SETTLE_MS 500u /* how long a Status call waits for disk reads and commits in flight */
 
 struct sum {
 	struct ac_runs *runs;
@@ -21,9 +21,9 @@ static void sum_add_due(struct sum *sum, uint64_t due_ms)
 	}
 }
 
-/* Returns true if the operation is work in progress, and false if it only waits for a time or an
- * event. A step that waits for its next attempt is work in progress only if it retries forever with
- * the default backoff. */
+/* Adds the operation's due times to `sum`. Returns true if the operation is work in progress, and
+ * false if it only waits for a time or an event. A step that waits for its next attempt is work in
+ * progress only if it retries forever with the default backoff. */
 static bool sum_add_op(struct sum *sum, const struct ac_op *op)
 {
 	const Troupe__Rows__Op *row = &op->row;

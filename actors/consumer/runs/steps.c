@@ -16,8 +16,9 @@
 #define BACKOFF_CAP_MS (AC_RUN_NEVER_MS / 4)
 #define RESULT_MAX     (240u * 1024u)
 
-/* Builds the step's idempotency key. It includes the event's time, since another event may have the
- * same position after a restore or in another cluster. Never change it: receivers store keys. */
+/* Builds the step's idempotency key. It includes the triggering event's time, since another event
+ * may have the same position after a restore or in another cluster. Never change how the key is
+ * computed: the systems that steps call store these keys. */
 static void step_key(const struct ac_op *op, uint8_t out[AC_RUN_STEP_KEY])
 {
 	uint8_t id[AC_RUN_COMMAND_ID];
@@ -160,8 +161,8 @@ void ac_step_run(struct ac_op *op)
 		}
 		return;
 	}
-	/* If no worker can start the step now, return its permit (permits.c), so that other steps
-	 * with the same concurrency or rate limit can use it. */
+	/* If no worker can start the step now, give back its permit, which is its share of a
+	 * concurrency or rate limit (permits.c), so that other steps can use it. */
 	if (session != NULL ? (run->is_idle && !op->claimed) ||
 				      (session->is_leaving && manager->owner_count > 0)
 			    : run->head.failures > 0 || !ac_manager_is_active(manager)) {

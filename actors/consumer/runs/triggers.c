@@ -33,7 +33,9 @@ static bool partition_may_read(const struct ac_partition *partition)
 	       partition_has_room(partition, 1);
 }
 
-/* Reading waits until there is capacity for a whole page of runs, to avoid many small reads. */
+/* Returns true if the process manager is still reading the shard's events up to `offset`. Reading
+ * pauses, and this returns false, until there is capacity for a whole page of new runs; that avoids
+ * many small reads. */
 bool ac_partition_is_reading(const struct ac_partition *partition, uint64_t offset)
 {
 	return partition->read < offset && offset <= partition->shard->shard->committed &&
@@ -46,7 +48,7 @@ uint64_t ac_partition_keep_ms(const struct ac_partition *partition)
 }
 
 /* Creates a run for each event in the page. Skips the events that `troupe restore --only` has
- * copied, because they are not new. */
+ * copied from a backup, because they are not new. */
 static void partition_take_page(struct ac_partition *partition, struct rt_bytes page)
 {
 	const struct ac_manager *manager = partition->manager;

@@ -164,8 +164,8 @@ static void wait_watch_stored(void *owner, const struct ac_call *call)
 		return;
 	}
 	wait_succeeded(op);
-	/* A watch fires only once. If its Wake has overtaken this response, the watch is already
-	 * gone. */
+	/* A watch fires only once. If its Wake call, which sets `reread`, arrived before this
+	 * confirmation that the watch was stored, the watch is already gone. */
 	op->has_watch = !op->reread;
 	op->wants_watch = false;
 	op->row.shard = call->out.shard;
@@ -205,9 +205,10 @@ void ac_wait_run(struct ac_op *op)
 
 /* ---- Wake ---- */
 
-/* Handles a Wake call for a wait; the sender then removes the watch. The call's event becomes the
- * outcome only if the wait has searched the entity's history since storing the watch (`watching`).
- * Otherwise an earlier event may match too, so the history is read again. */
+/* Handles a Wake call, by which another shard reports an event that matches this wait's watch; that
+ * shard then removes the watch. The event becomes the wait's outcome only if the wait has searched
+ * the entity's history since storing the watch (`watching`). Otherwise an earlier event may match
+ * too, so the history is read again. */
 static void wait_take_wake(struct ac_op *op, const Troupe__Runs__Watch *watch)
 {
 	struct rt_bytes page = ac_bytes(watch->event);

@@ -17,13 +17,14 @@
 
 #define ROUND_WATCHES 256u
 #define ROUND_BYTES   (128u * 1024u)
-/* a Wake omits a larger event, which the run then reads itself */
+/* Size limit of an event in a Wake call. A larger event is left out, and the woken run reads it
+ * itself. */
 #define EVENT_MAX     (64u * 1024u)
 #define READ_RECORDS  20000u
 #define RETRY_MS      20u
 #define RETRY_MAX_MS  1000u
 
-/* One Wake call: the watches that have fired, and whose runs are in one shard. */
+/* One Wake call, which tells one shard that events for which its runs wait have been committed. */
 struct wake {
 	struct ac_wakes *wakes;
 	uint32_t shard, failures;
@@ -72,7 +73,8 @@ static bool watches_filter_passes(const uint8_t *filter, const struct ps_record 
 	return false;
 }
 
-/* Returns true if the filter has changed. */
+/* Adds an aggregate type and event name to the Bloom filter of watched events. Returns true if the
+ * filter has changed. */
 static bool watches_filter_add(struct ac_watches *watches, const char *type, struct rt_bytes name)
 {
 	const uint32_t bit = watches_bit(rt_bytes_str(type), name);
@@ -178,8 +180,9 @@ static void watches_store_all(struct ac_run_shard *shard)
 				watches, watch->type, rt_bytes_str(PS_DELETED_EVENT));
 		}
 		if (is_changed) {
-			/* Store the extended filter before the watch. If a crash kept the watch but
-			 * not the filter, its events would be missed. */
+			/* Store the extended filter of event names before the watch. If only the
+			 * watch survived a crash, the events that it waits for would be filtered
+			 * out. */
 			watches_put_position(shard);
 			is_changed = false;
 		}
@@ -226,7 +229,7 @@ struct watches_read {
 	uint64_t matched, upto, until_ms;
 	char cursor[PS_TIMER_NAME_MAX + 1];
 	struct ps_due front;
-	/* The record whose watches are looked up. */
+	/* The log record whose events are being matched against the stored watches. */
 	const struct ps_record *record;
 	uint64_t offset;
 	Troupe__Runs__Watch *found[ROUND_WATCHES];
@@ -398,7 +401,8 @@ static void watches_start(struct ac_run_shard *shard, const struct watches_read 
 	}
 }
 
-/* Groups the watches by the shards of their runs, and keeps their order within each group. */
+/* Builds one Wake message for each shard that has runs waiting on the watches in `read`. The
+ * watches keep their order within each message. */
 static struct ac_wakes *wakes_new(struct ac_run_shard *shard, const struct watches_read *read)
 {
 	struct ac_wakes *wakes = RT_MUST(calloc(1, sizeof(*wakes)));

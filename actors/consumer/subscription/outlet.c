@@ -122,7 +122,8 @@ static bool outlet_is_same(
 	return same;
 }
 
-/* Returns true once Add has failed, or the outlet's start is fixed and its entry is durable. */
+/* Registers the outlet for an Add call. Returns true once the call has its response: it has failed,
+ * or the outlet's start position is known and its registry entry is durable. */
 static bool outlet_register(struct ac_consumer_waiter *waiter,
 	const Troupe__Consumers__Outlet *outlet, const Troupe__Consumers__Join *join)
 {

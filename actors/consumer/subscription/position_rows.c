@@ -28,7 +28,8 @@ struct position_key {
 struct ac_position_row {
 	struct ac_position_row *next;
 	struct position_key key;
-	Troupe__Consumer__Position *value; /* NULL if it is malformed */
+	/* the subscription's stored position; NULL if the row is malformed */
+	Troupe__Consumer__Position *value;
 	bool taken;
 };
 
@@ -42,7 +43,8 @@ static struct position_key position_key_of(const Troupe__Consumer__Registration 
 
 /* ---- writing ---- */
 
-/* Writes the row, or clears it if `what` is empty. Returns the offset, or 0 if it cannot write. */
+/* Appends a record that stores `what` as a subscription's position, or deletes the stored position
+ * if `what` is empty. Returns the record's offset, or 0 if it cannot be written. */
 static uint64_t position_rows_append(
 	struct ac_consumers *host, const struct position_key *key, struct rt_bytes what)
 {
@@ -181,8 +183,8 @@ const char *ac_position_rows_take(const struct ac_consumer *consumer)
 	return NULL;
 }
 
-/* Clears the rows that no consumer has taken. Such a row remains if a consumer was removed, and the
- * leader changed before it had cleared the row. */
+/* Deletes the stored positions of subscriptions that no registered consumer has loaded. Such a row
+ * remains if a consumer was removed, and the leader changed before it had deleted the row. */
 void ac_position_rows_prune(struct ac_consumers *host)
 {
 	for (const struct ac_position_row *row = host->rows.list; row != NULL; row = row->next) {

@@ -16,8 +16,9 @@
 /* Stored as a subscription's cluster id if the node has started from a copy of its data directory,
  * so that the subscription does not resume. */
 #define COPIED      "copy"
-#define SAVE_MS     5000u  /* interval between saves while events are delivered */
-#define PASSED_MS   60000u /* interval between saves while all events are filtered out */
+#define SAVE_MS     5000u /* interval between saves while events are delivered */
+/* interval between saves of the position while the subscription's filter excludes all events */
+#define PASSED_MS   60000u
 /* Saving a position writes a record to the consumer's home shard (the shard that serves it), which
  * moves the feed's end, and so would cause another save. To keep an idle cluster's logs from
  * growing, a position that has advanced by only a few records in a home shard is rarely saved. */
@@ -174,7 +175,8 @@ const char *ac_subscription_saved_position(const struct ac_consumer *consumer)
 	return position != NULL ? position : "";
 }
 
-/* Notes that the position is durable once the home shard has committed `offset`. */
+/* Notes that the subscription's position was written at `offset` in the log of the shard that
+ * stores it. The position counts as saved once that offset is committed. */
 static void subscription_note_written(struct ac_consumer *consumer, uint64_t offset)
 {
 	char *saved = RT_MUST(strdup(ac_subscription_saved_position(consumer)));

@@ -424,7 +424,8 @@ static void answer_ledger(
 	Account__LedgerPage page = ACCOUNT__LEDGER_PAGE__INIT;
 	uint64_t oldest = account->last_seq - account->kept + 1;
 	uint32_t limit = query->limit == 0 ? ACCOUNT_LEDGER_KEPT : query->limit;
-	uint32_t end = account->kept; /* ring index after the page's newest entry */
+	/* one past the page's newest entry, counted from the oldest entry that is kept */
+	uint32_t end = account->kept;
 	uint32_t start = 0;
 	if (query->from_seq > oldest) {
 		start = query->from_seq - oldest < end ? (uint32_t)(query->from_seq - oldest) : end;

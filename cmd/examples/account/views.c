@@ -9,7 +9,7 @@
 #include "cmd/examples/account/account.h"
 #include "cmd/examples/account/account.pb-c.h"
 
-/* The effect of an account event, in a form that is common to all event types. */
+/* What an account event changes, in a form that is common to all event types. */
 struct change {
 	const char *kind;
 	bool opens;

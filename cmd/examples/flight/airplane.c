@@ -8,7 +8,7 @@
 #include "cmd/examples/flight/flight.h"
 #include "cmd/examples/flight/flight.pb-c.h"
 
-#define ROTATION_ID_MAX 128u /* maximum length of a rotation id, in bytes */
+#define ROTATION_ID_MAX 128u /* maximum bytes in the id of a rotation (a sequence of flights) */
 
 enum {
 	CREATE,
@@ -272,7 +272,8 @@ static bool airplane_evolve(void *state, const struct troupe_event *event)
 
 /* ---- queries and snapshots ----------------------------------------------------------------- */
 
-/* Returns the newest rotation's id, or NULL, which protobuf-c packs like an empty string. */
+/* Returns the id of the airplane's newest rotation (sequence of flight legs). Returns NULL if it
+ * has none, which protobuf-c packs like an empty string. */
 static char *last_of(const struct airplane *airplane)
 {
 	return airplane->count > 0 ? airplane->rotations[airplane->count - 1] : NULL;

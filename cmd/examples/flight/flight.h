@@ -43,9 +43,10 @@ extern const struct troupe_aggregate flight_registration_aggregate;
 /* Returns true if text can be the id of a registration entity: 1 to FLIGHT_LABEL_MAX bytes without
  * spaces, control characters or vertical bars. */
 bool flight_registration_valid(const char *text);
-/* Writes the registration in upper case to out. Returns false if text is already in upper case.
- * Registrations are case-insensitive but are stored as written, so a registration's minimum ground
- * time may be stored under the upper-case id. */
+/* Writes the registration `text` in upper case to `out`. Returns false if it is already in upper
+ * case. Registrations are case-insensitive, but entity ids keep the case in which they were
+ * written. So a registration's minimum ground time may also have to be looked up under the
+ * upper-case id. */
 bool flight_registration_capitals(const char *text, char out[FLIGHT_LABEL_MAX + 1]);
 
 #endif

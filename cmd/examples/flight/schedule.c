@@ -457,7 +457,8 @@ void *flight_schedule_new(void)
 	return schedule;
 }
 
-/* Frees the assignments without unlinking them, because their rotations are already freed. */
+/* Frees an airplane and its assignments to rotations (sequences of flight legs). It does not unlink
+ * the assignments from the rotations, because these are already freed. */
 static void free_airplane(void *unused, struct flight_link *link)
 {
 	struct flight_airplane *airplane = RT_CONTAINER(link, struct flight_airplane, link);

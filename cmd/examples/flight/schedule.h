@@ -144,8 +144,8 @@ int flight_twins_compare(const struct flight_node *a, const struct flight_node *
 void flight_twins_enter(struct flight_schedule *schedule, struct flight_flown *flown);
 void flight_twins_leave(struct flight_schedule *schedule, struct flight_flown *flown);
 void flight_designator(const struct flight_leg *leg, char out[FLIGHT_DESIGNATOR]);
-/* Iterates over the legs that share the designator of twins. Pass NULL as `after` for the first
- * leg, and then the previous result. Returns NULL after the last leg. */
+/* Iterates over the legs in `twins`, a group of legs with the same flight designator. Pass NULL as
+ * `after` for the first leg, and then the previous result. Returns NULL after the last leg. */
 struct flight_flown *flight_schedule_twin(const struct flight_schedule *schedule,
 	const struct flight_twins *twins, const struct flight_flown *after);
 /* Returns the group of legs that share the designator, or NULL if fewer than two legs have it. */

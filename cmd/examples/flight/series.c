@@ -110,8 +110,8 @@ bool flight_date_parse(const char text[7], int32_t *out_days)
 	return year >= 0 && rt_date_days(date, out_days);
 }
 
-/* Parses the date at `column`. An open-ended date is replaced by `open`; if `open` is open-ended
- * too, the record is rejected with the message `expected`. */
+/* Parses the date at `column`. If the file gives no fixed date (FLIGHT_OPEN), uses `open` instead.
+ * If `open` is FLIGHT_OPEN too, rejects the record with the message `expected`. */
 static bool read_date(const struct reader *reader, uint32_t column, int32_t open,
 	const char *expected, int32_t *out)
 {

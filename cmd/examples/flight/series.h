@@ -24,7 +24,7 @@ struct flight_dated_leg {
 	 * without padding. */
 	char carrier[4], departure_airport[4], arrival_airport[4], suffix[2];
 	uint16_t number;
-	int32_t day;  /* day of departure in the file's time mode, in days since 1970 */
+	int32_t day;  /* day of departure, local or UTC as the file declares, in days since 1970 */
 	uint16_t std; /* departure time in the file's time mode, in minutes since midnight */
 
 	int32_t day_of_origin; /* day on which the whole flight begins, in days since 1970 */

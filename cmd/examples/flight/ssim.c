@@ -156,7 +156,8 @@ static void ssim_read_carrier(struct flight_ssim *ssim)
 /* Remembers the record. Returns true if an earlier one differed only in its serial number. */
 static bool is_repeated(struct flight_ssim *ssim)
 {
-	uint64_t hash = rt_hash(ssim->record, CHECK + 6) | 1; /* 0 marks an empty entry */
+	/* The hash is never 0, which marks an empty entry of `seen`. */
+	uint64_t hash = rt_hash(ssim->record, CHECK + 6) | 1;
 	uint64_t *last = NULL;
 	for (uint32_t i = 0; i < SEEN_NEAR; i++) {
 		last = &ssim->seen[(hash >> 1 ^ i) % FLIGHT_SEEN_SLOTS];

@@ -28,8 +28,8 @@ struct ld_kinds {
 
 void ld_kinds_add(struct ld_kinds *kinds, const struct flight_diagnostic *diagnostic);
 
-/* Returns true if a message should quote the text that was found. That helps for an empty cell, but
- * not for a missing column. */
+/* Returns true if the error message should quote what was found in the input file. It should even
+ * for an empty cell, but not if the whole column is missing. */
 bool ld_kind_found(const struct flight_diagnostic *diagnostic);
 /* Appends the problem without its location and code: "column std: expected a time like 0700". */
 void ld_kind_message(struct pr_buffer *out, const struct flight_diagnostic *diagnostic);

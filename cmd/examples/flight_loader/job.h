@@ -40,7 +40,8 @@ struct td_job {
 	char id[TD_JOB_ID_CHARS];
 	struct ld_dir load_dir;
 	struct ld_settings settings;
-	/* The sender's token, unless the socket is local. It is never written to disk. */
+	/* The uploader's access token; empty if the job calls the node over its local socket. It is
+	 * never written to disk. */
 	char token[PR_TOKEN_CHARS + 1];
 
 	/* The remaining fields are protected by jobs->lock. */
@@ -54,7 +55,8 @@ struct td_job {
 
 /* Runs a load. Blocks until the load is done or the node stops. */
 void td_job_load(struct td_job *job);
-/* Sets the minimum ground times of the uploaded file, and sends the HTTP response. */
+/* Sends the minimum ground times in the uploaded file to the cluster, and then sends the HTTP
+ * response. */
 void td_job_minima(struct td_job *job);
 /* Responds with this HTTP status and {"error": text}, unless the job has already responded. */
 void td_job_fail(struct td_job *job, int status, const char *text);

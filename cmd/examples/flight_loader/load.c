@@ -125,7 +125,8 @@ static size_t pack_airplane(const struct load *load, const struct lane *lane, ui
 	return flight__create_airplane__pack(&command, out);
 }
 
-/* AddRotationToAirplane has the same single field, so this packs that command too. */
+/* Packs the command AssignRotationToAirplane. AddRotationToAirplane has the same single field, so
+ * this function packs that command too. */
 static size_t pack_pair(const struct load *load, const struct lane *lane, uint8_t *out)
 {
 	char id[37];
@@ -138,7 +139,9 @@ static size_t pack_pair(const struct load *load, const struct lane *lane, uint8_
 /* The command that the loader sends for each kind of step. */
 static const struct {
 	const char *type, *name;
-	char kind; /* the entity's kind, for load_make_id */
+	/* 'r' for an id made from a rotation, or 'a' for one made from an airplane
+	 * (load_make_id) */
+	char kind;
 	size_t (*pack)(const struct load *load, const struct lane *lane, uint8_t *out);
 } steps[] = {
 	[CREATE_ROTATION] = {"rotation", "CreateRotation", 'r', pack_rotation},

@@ -23,7 +23,7 @@ struct ld_counters {
 	double seconds;    /* elapsed since the first command */
 	/* commands refused for a reason other than overlapping flight legs */
 	uint32_t refused;
-	char refusal[LD_TEXT_BYTES]; /* the reason of the first such refusal */
+	char refusal[LD_TEXT_BYTES]; /* the reason of the first refusal that `refused` counts */
 };
 
 struct ld_run {

@@ -41,7 +41,8 @@ RT_NODISCARD rt_err ld_dir_store(
 /* Returns true if the two files have the content hash that is stored for the existing load. Also
  * returns true if no hash is stored. */
 bool ld_dir_same(const struct ld_dir *load_dir, int schedule_fd, int assignment_fd);
-/* Writes the settings. From then on the load is resumed after a crash. */
+/* Stores the load's settings in its directory. Once they are stored, the load is resumed after a
+ * crash. */
 RT_NODISCARD rt_err ld_dir_commit(
 	const struct ld_dir *load_dir, const struct ld_settings *settings, struct rt_errinfo *info);
 /* Writes the report, and removes the input files and the settings. */

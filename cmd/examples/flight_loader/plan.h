@@ -42,7 +42,7 @@ struct ld_airplane {
 
 struct ld_plan {
 	struct flight_dated_leg *legs;
-	struct ld_row *rows; /* the assignment's rows that matched a leg */
+	struct ld_row *rows; /* the rows of the assignment file that matched a flight leg */
 	struct ld_rotation *rotations;
 	struct ld_airplane *airplanes;
 	struct ld_pair *pairs;

@@ -30,8 +30,8 @@ struct ld_index {
 };
 /* Builds the index. Returns false if memory is exhausted. */
 bool ld_index_init(struct ld_index *index, const struct flight_dated_leg *legs, uint32_t count);
-/* Takes a leg with the same key as `asked` and returns its index. Returns LD_NONE if there is no
- * such leg, or all have been taken. */
+/* Removes from the index a leg whose first FLIGHT_LEG_KEY_BYTES equal those of `asked`, and returns
+ * its position in `legs`. Returns LD_NONE if no such leg is left. */
 uint32_t ld_index_take(struct ld_index *index, const struct flight_dated_leg *asked);
 void ld_index_done(struct ld_index *index);
 

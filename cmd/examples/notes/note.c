@@ -20,9 +20,11 @@ enum {
 	DELETED
 };
 
-/* A subject, and the token that identifies its reservation. */
+/* A note's subject line, and the token that identifies the note's reservation of that subject
+ * line. */
 struct holding {
-	char *subject, *token; /* NULL if there is no subject */
+	/* a note's subject line, and the id of its reservation; NULL if there is no subject */
+	char *subject, *token;
 };
 struct note {
 	uint64_t seq; /* 0 until the note is first written */
@@ -61,8 +63,8 @@ static void note_done(void *state)
 	troupe_free(note->colour);
 }
 
-/* Fills the message `room` with the subject and its reservation token, and returns the message.
- * Returns NULL if there is no subject. */
+/* Fills `room`, a caller-provided message, with a note's subject and the token that has reserved
+ * that subject, and returns the message. Returns NULL if `holding` has no subject. */
 static Notes__Sharded__Release *as_message(
 	const struct holding *holding, Notes__Sharded__Release *room)
 {

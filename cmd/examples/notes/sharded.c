@@ -178,7 +178,9 @@ static void sharded_refused(
 					.draft = (void *)(uintptr_t)holder)});
 	} else if (change->creates && holder == NULL) {
 		sharded_respond(
-			request, http); /* Only an earlier attempt can have created the note. */
+			/* The note exists, which only an earlier attempt of this request can have
+			 * caused. */
+			request, http);
 	} else if (request->body == NULL && strcmp(answer->error, NOTES_CHANGED) == 0 &&
 		   !sharded_is_pinned(http) && request->step < STEPS_MAX) {
 		sharded_start(request, http, subject);

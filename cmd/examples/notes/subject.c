@@ -1,4 +1,5 @@
-/* subject.c - the aggregate "subject": reserves and releases the subjects that share one hash. */
+/* subject.c - the aggregate "subject", which keeps the subject lines of notes unique. One entity
+ * reserves and releases all subject lines that have the same hash. */
 #include "cmd/examples/notes/subject.h"
 
 #include <string.h>

@@ -1,10 +1,10 @@
 /*
- * subject.h - the aggregate "subject", which keeps subjects unique when each note is its own
- * entity.
+ * subject.h - the aggregate "subject", which ensures that no two notes have the same subject line
+ * when each note is its own entity. A note reserves its subject line here.
  *
- * One entity holds all subjects that have the same hash, and compares them as text. A reservation
- * made outside a transaction stores the whole note, so that an interrupted change can be completed
- * (finisher.c).
+ * One entity holds all subject lines that have the same hash, and compares them as text. A
+ * reservation made outside a transaction stores the whole note, so that an interrupted change of
+ * the note can be completed (finisher.c).
  */
 #ifndef CMD_EXAMPLES_NOTES_SUBJECT_H
 #define CMD_EXAMPLES_NOTES_SUBJECT_H

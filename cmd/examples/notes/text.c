@@ -40,7 +40,9 @@ static bool is_space(uint32_t character)
 static const char *trim_subject(const char *text, char out[NOTES_SUBJECT_SIZE])
 {
 	const char *start = text, *end = text; /* bounds of the trimmed subject */
-	uint32_t count = 0, kept = 0, size;    /* code points from `start` to `at`, and to `end` */
+	/* `count` is the number of code points from `start` to `at`, and `kept` from `start` to
+	 * `end` */
+	uint32_t count = 0, kept = 0, size;
 	for (const char *at = text; *at != '\0'; at += size) {
 		bool space = is_space(read_character(at, &size));
 		if (kept == 0 && !space) {

@@ -12,7 +12,8 @@
 #include "proto/field.h"
 #include "runtime/base/clock.h"
 
-/* The outcome is printed before any text that an unauthenticated caller can choose. */
+/* Appends one audit entry. "refused" or "done" is printed before any text that an unauthenticated
+ * caller can choose. */
 static void audit_add_line(
 	const struct tr_options *options, const struct pr_event *event, struct pr_buffer *line)
 {

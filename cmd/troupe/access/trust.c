@@ -12,7 +12,9 @@
 #include "runtime/base/clock.h"
 #include "runtime/base/text.h"
 
-#define OTHERS_MS 1000u /* handshake timeout when troupe need not wait for a node */
+/* timeout of the TLS handshakes if the caller gave no time to wait, or a node has failed with a
+ * permanent error */
+#define OTHERS_MS 1000u
 #define AGAIN_MS  100u
 #define LOOK_MS   5
 

@@ -138,9 +138,10 @@ static enum tr_exit backup_job_ask_ends(struct backup_job *job, uint32_t count)
 	return code;
 }
 
-/* Fetches the ends of the logs in three rounds (struct ps_backup_end). The meta log stores the
- * progress of process managers without naming the commands that it depends on, so the caller
- * fetches its end first. The last round fetches it again, to include tokens and the catalog. */
+/* Fetches the end offsets of the logs in three rounds (struct ps_backup_end). The meta log stores
+ * the progress of process managers without naming the commands that this progress depends on, so
+ * the caller fetches the meta log's end before all others. The last round fetches that end again,
+ * so that the backup includes the newest tokens and catalog. */
 static enum tr_exit backup_job_ask_thrice(struct backup_job *job, uint64_t *out_time_ms)
 {
 	struct ps_backup_end *ends = job->ends;

@@ -171,8 +171,9 @@ static void walk_want_order(struct walk *walk, const struct tr_order *order, uin
 	}
 }
 
-/* If the record ends a saga's run, extends the cut to that run's commands. The record's depends_on
- * names them too, except for the transactions and effects that an older worker has sent. */
+/* If the record ends a saga's run, extends the cut to include the commands that the run sent. The
+ * record's depends_on is not enough: it omits the transactions and effects that a worker with an
+ * older SDK has sent. */
 static void walk_want_orders_of_ended(struct walk *walk, const struct tr_stored *stored)
 {
 	const struct tr_orders *orders = &walk->cut->orders;

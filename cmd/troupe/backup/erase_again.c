@@ -1,5 +1,5 @@
-/* erase_again.c - reads the logged erasures, finds their entities in a backup, and drafts
- * patches. */
+/* erase_again.c - reads the erasures that the cluster has logged, finds the entities that they
+ * concern in a backup, and computes the patches that repeat them. */
 #include "cmd/troupe/backup/erase_again.h"
 
 #include "actors/call/call.h"
@@ -191,17 +191,19 @@ void tr_erase_again_prepare(struct tr_erase_again *again)
 
 struct again_entity {
 	struct rt_bytes pid;
-	struct ac_draft *draft; /* the patch being built; NULL if no further pass is needed */
-	uint64_t last;          /* offset of the last record passed to the draft */
-	bool restarts;          /* `draft` must reread the entity's events from the first */
+	/* the patch being built; NULL if the entity needs no further pass over the backup */
+	struct ac_draft *draft;
+	uint64_t last; /* offset of the last record that was passed to `draft` */
+	/* the patch (`draft`) must be built again from the entity's first event */
+	bool restarts;
 	/* An id may be reused after a deletion, and each entity that had it gets its own patch. The
 	 * patch being built covers the records from this offset on. */
 	uint64_t from;
 	bool has_ended;
 };
 
-/* The people whose data a deleted entity held (its owners), if they are stored only in the log of
- * removals (removal_log.h), not in its tombstone. */
+/* The people whose personal data a deleted entity held (its owners), for an entity whose tombstone
+ * does not list them. They then come from the log of removals (removal_log.h). */
 struct again_owned {
 	struct rt_bytes offset, owners;
 };
@@ -289,12 +291,14 @@ static bool again_visit(void *arg, uint64_t offset, struct rt_bytes bytes)
 		pass->shard->found(pass->shard->arg, entity->pid, 0);
 	} else if (pass->drafts && entity != NULL && entity->draft != NULL && !entity->restarts &&
 		   !entity->has_ended && offset >= entity->from) {
-		/* Tell the plan whose data the entity holds (its owners), but for this record only:
-		 * a later entity with this id has other owners. */
+		/* Tell the sweep plan which people's data the entity holds (its owners), but for
+		 * this record only: a later entity that reuses this id has other owners. */
 		struct ac_plan_touched *touched =
 			ps_pid_table_put(&pass->again->plan.touched, record.pid);
 		touched->owners = record.owners;
-		touched->told = UINT64_MAX; /* A restore has no projections to notify. */
+		/* A restore has no projections to notify, so act as if an earlier patch had already
+		 * notified them. */
+		touched->told = UINT64_MAX;
 		again_draft(pass, entity, offset, bytes, record.boundary == PS_BOUNDARY_ENDS);
 		touched->owners = (struct rt_bytes){0};
 	}

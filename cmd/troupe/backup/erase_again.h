@@ -16,7 +16,8 @@
 #include "persistence/sweep/patch.h"
 
 struct tr_erase_again {
-	uint64_t after_ms; /* erasures up to this time are ignored */
+	/* the restore repeats only the erasures that were made after this time */
+	uint64_t after_ms;
 	struct ac_registry *registry;
 	struct ps_pid_table modules, erasures;
 	Troupe__Sweeps__Start request;

@@ -25,13 +25,14 @@ struct erasures_entity {
 	/* The offset of its last tombstone that the restore includes, or 0. */
 	uint64_t ends;
 	bool is_restored, is_erased;
-	bool is_named; /* the entity names a person who was erased after the restore point */
+	/* the entity's events refer to a person who was erased after the restore point */
+	bool is_named;
 };
 
 struct erasures_scan {
 	struct tr_erasures *erasures;
 	uint32_t shard;
-	uint64_t least; /* the restore has at least the records up to this offset */
+	uint64_t least; /* the restore includes the shard's records at least up to this offset */
 	bool undoes;    /* --undo-erasures: ignore erasures after the offset `least` */
 	bool has_patches;
 	/* True if this is the newest backup read, whose meta log lists the erasures that the
@@ -209,8 +210,9 @@ void tr_erasures_read(struct tr_erasures *erasures, const struct tr_options *opt
 		.shard_count = backup->log_count - 1,
 		.entities.entry_size = sizeof(struct erasures_entity),
 		.logged.entry_size = sizeof(struct erasures_entity)};
-	/* --only copies entities out of the backup, possibly with events that an earlier sweep
-	 * removed. So all erasures are repeated, not only those after the restore point. */
+	/* --only copies entities out of the backup, possibly with events that a sweep before the
+	 * restore point had removed. So repeat all erasures, not only those after the restore
+	 * point. */
 	tr_erase_again_init(&erasures->again, options->backup.only != NULL ? 0 : point->time_ms,
 		erasures->shard_count);
 	scan.is_newest = true;
@@ -285,7 +287,8 @@ static rt_err erasures_rewrite(struct tr_erasures *erasures, struct tr_stored *s
 	edit.strips = edit.record.stripped == PS_STRIPPED_NOT && edit.record.command_id.size > 0;
 	ps_sweep_rewrite(&edit, edit.record.needs_sweep, &record);
 	rt_bytes_free(patched);
-	pr_buffer_clear(&erasures->record); /* Freed last: `stored` may point into it. */
+	/* Free the old buffer only now, because `stored` may point into it. */
+	pr_buffer_clear(&erasures->record);
 	erasures->record = record;
 	stored->bytes = rt_bytes_of(record.data, record.size);
 	return tr_stored_decode(stored, info);

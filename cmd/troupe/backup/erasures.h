@@ -23,10 +23,11 @@ struct tr_erasures {
 	struct ps_pid_table logged;
 	struct tr_erase_again again;
 	struct ps_backup *newest; /* NULL unless a newer backup than the chosen one exists */
-	struct pr_buffer record;  /* holds the record that was changed last */
+	struct pr_buffer record;  /* buffer for the bytes of the record that was patched last */
 };
 
-/* Reads the patches. If newer backups cannot be read, warns on standard error and continues. */
+/* Reads from the backup the erasures and redactions (patches) that the restore must apply. If newer
+ * backups cannot be read, warns on standard error and continues. */
 void tr_erasures_read(struct tr_erasures *erasures, const struct tr_options *options,
 	struct ps_backup *backup, const struct tr_point *point);
 void tr_erasures_done(struct tr_erasures *erasures);
@@ -34,8 +35,9 @@ void tr_erasures_done(struct tr_erasures *erasures);
 /* Applies the patches to a record. The record's new bytes are valid until the next call. */
 RT_NODISCARD rt_err tr_erasures_apply(
 	struct tr_erasures *erasures, struct tr_stored *stored, struct rt_errinfo *info);
-/* Like tr_erasures_apply, for a record that is not in the log. The record is treated as following
- * its entity's records below next->offset. */
+/* Like tr_erasures_apply, for a record that the restored log does not contain, such as the end of a
+ * transaction that is open at the restore point. The record is treated as following its entity's
+ * records below next->offset. */
 RT_NODISCARD rt_err tr_erasures_apply_next(struct tr_erasures *erasures, struct ps_backup *backup,
 	const uint64_t *ends, struct tr_stored *next, struct rt_errinfo *info);
 /* Appends how many entities were erased again, and which deleted entities the restore brings back,
@@ -51,14 +53,15 @@ bool tr_erasures_concern(const struct tr_erasures *erasures, struct rt_bytes pid
  * `offset`. */
 bool tr_erasures_end_after(
 	const struct tr_erasures *erasures, struct rt_bytes pid, uint64_t offset);
-/* Returns true if the entity is erased after the restored records. `ends` has the last restored
- * offset of each shard. */
+/* Returns true if an erasure of the entity comes later in the log than the records that are
+ * restored. `ends` has the last restored offset of each shard. */
 bool tr_erasures_come_later(
 	const struct tr_erasures *erasures, struct rt_bytes pid, const uint64_t *ends);
 /* Returns true if any erasure or redaction follows the restored records, which end at the offsets
  * `ends`, whether or not its entities were restored. */
 bool tr_erasures_any_comes_later(const struct tr_erasures *erasures, const uint64_t *ends);
-/* Adds to `out`, as keys, the types of the restored entities that are erased after the cut. */
+/* Adds to `out`, as keys, the types of the restored entities whose erasure comes after the restored
+ * records. `ends` has the last restored offset of each shard. */
 void tr_erasures_list_later_types(
 	const struct tr_erasures *erasures, const uint64_t *ends, struct ps_pid_table *out);
 

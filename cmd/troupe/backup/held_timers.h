@@ -16,7 +16,8 @@ struct tr_held_timers {
 	/* The pending timers of erased entities, and the locks of transactions, which are stored as
 	 * timer rows too. */
 	struct ps_pid_table pending;
-	/* For each shard, the packed timer rows that the restore must append to its log. */
+	/* For each shard, the encoded timer rows, marked as suspended, that the restore must append
+	 * to the shard's log. */
 	struct rt_byte_list *rows;
 	uint64_t count;
 };

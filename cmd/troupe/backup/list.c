@@ -95,10 +95,11 @@ struct generation_pass {
 	const struct tr_options *options;
 	rt_err (*visit)(struct generation_pass *pass, struct ps_backup *generation,
 		struct rt_errinfo *info);
-	enum tr_exit code;     /* the exit code of any corruption, else of the first failure */
+	/* the exit code for corruption if any was found, and otherwise that of the first failure */
+	enum tr_exit code;
 	uint32_t sound;        /* the number of backup parts that were verified */
 	uint64_t records;      /* the number of records in the verified parts */
-	uint32_t last_sound;   /* the backup number of the last verified part */
+	uint32_t last_sound;   /* the number of the last backup part that was verified */
 	struct tr_table table; /* the list, in a terminal */
 };
 

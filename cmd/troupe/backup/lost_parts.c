@@ -12,7 +12,7 @@
 
 struct open_transaction {
 	struct rt_bytes id;
-	char *entity; /* TYPE/ID of the first restored part */
+	char *entity; /* TYPE/ID of the entity of the transaction's first part that was restored */
 	uint64_t seq;
 	uint32_t events;
 };

@@ -16,7 +16,8 @@ struct tr_lost_parts { /* must start zeroed */
 	struct ps_pid_table open;
 };
 
-/* Counts a record's events toward its transaction. Call it for each restored record. */
+/* If the record belongs to a transaction across entities, adds its events to the count for that
+ * transaction. Call it for each restored record. */
 void tr_lost_parts_take(struct tr_lost_parts *parts, const struct ps_record *record);
 /* Appends the transactions of which only some parts were restored, as a line of text or as the JSON
  * member "torn". Lists none unless `has_loss` says that a sweep removed records that the restore

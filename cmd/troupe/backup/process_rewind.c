@@ -167,7 +167,8 @@ static void orders_add_exceptions(const struct tr_orders *orders, Troupe__Consum
 }
 
 /* Rewinds a row that says which events a process manager has finished beyond its checkpoint
- * (Finished in consumer_table.proto). An empty result claims no event as finished. */
+ * (Finished in consumer_table.proto), so that the events in `orders` count as unfinished. Returns
+ * the packed row, or empty bytes, which mark no event as finished. */
 static struct rt_bytes orders_reopen(
 	const struct tr_orders *orders, struct rt_bytes payload, struct rt_arena *arena)
 {

@@ -24,7 +24,7 @@ struct tr_order {
 };
 
 struct tr_orders {
-	const uint64_t *ends; /* for each shard, the last offset in the cut; borrowed */
+	const uint64_t *ends; /* for each shard, the last offset that the restore keeps; borrowed */
 	uint32_t shard_count;
 	struct tr_order *at;
 	size_t count, cap;
@@ -33,9 +33,10 @@ struct tr_orders {
 /* Fills *out from a record. Returns false unless the record is a process manager's command. */
 bool tr_order_of(const struct tr_stored *stored, struct tr_order *out);
 void tr_orders_add(struct tr_orders *orders, const struct tr_order *order);
-/* Adds each saga run whose triggering event is restored, but whose stored state this record changes
- * after the cut. Such a run is treated as a left-out last command for its event, because the
- * process manager's stored progress may have moved past the event since. */
+/* Adds each saga run whose triggering event is restored, but whose stored state the record `stored`
+ * changes after the restore point. Such a run is treated as if the restore had left out the last
+ * command for its event, so that the process manager's stored progress is rewound; that progress
+ * may have moved past the event since. */
 void tr_orders_add_runs(struct tr_orders *orders, const struct tr_stored *stored);
 /* Sorts the commands. Call it before any of the lookups below. */
 void tr_orders_sort(struct tr_orders *orders);

@@ -164,7 +164,8 @@ static bool point_take_time(void *arg, uint64_t offset, struct rt_bytes bytes)
 	return false;
 }
 
-/* Sets the restore point to the last time at which no shard in `places` had passed its offset. */
+/* Sets the restore point from a list of SHARD:OFFSET pairs. Each listed shard is restored up to its
+ * offset, and the others up to the last time before any listed shard wrote a later record. */
 static rt_err point_read_places(struct ps_backup *backup, const struct pr_shard_offsets *places,
 	struct tr_point *out, struct rt_errinfo *info)
 {

@@ -34,7 +34,9 @@ struct tr_point {
 	 * checked against that mark. */
 	struct tr_term *terms;
 	uint64_t time_ms;
-	uint64_t seq; /* the sequence number that --at named; 0 if it named none */
+	/* for --only: the entity's last event to restore, if --at named a sequence number;
+	 * otherwise 0 */
+	uint64_t seq;
 };
 
 /* Parses the value of --at. NULL selects the time of the last backup. Returns RT_E_INVAL, with the

@@ -15,7 +15,8 @@
 #include "sharding/recover/recover.h"
 
 struct tr_restoring {
-	/* The caller reads the fields up to `records`: they are the results of the restore. */
+	/* The fields from `cut` to `records` are the results of the restore, for the caller to
+	 * read. */
 	struct tr_cut cut;
 	struct tr_erasures *erasures;
 	struct tr_held_timers held;
@@ -34,7 +35,8 @@ struct tr_restoring {
 	struct rt_errinfo *info;
 };
 
-/* `cut` must have only `backup` and `point` set. `restoring` borrows both, and `erasures`. */
+/* Prepares a restore. Only the fields `backup` and `point` of `cut` may be set. `restoring` borrows
+ * those two, and `erasures`. */
 void tr_restoring_init(struct tr_restoring *restoring, const struct tr_options *options,
 	struct tr_cut cut, struct tr_erasures *erasures);
 /* Creates, fills and closes the store in `dir`. Call it once. */

@@ -19,8 +19,9 @@ struct tr_entries { /* a zeroed struct is empty */
 	struct ps_pid_table table;
 };
 
-/* Pass 1: collects the runs' stored operations (entries) in a record after the cut. `end` is the
- * cut's last offset in the record's shard. Returns true if one of them was not known yet. */
+/* Pass 1: takes a record that lies after the restore's cut, and collects the operations of sagas'
+ * runs ("entries") that it stores. `end` is the last offset that the restore keeps in the record's
+ * shard. Returns true if one of these operations was not collected before. */
 bool tr_entries_see_later(struct tr_entries *entries, const struct tr_stored *stored, uint64_t end);
 /* Pass 2: takes a record that the restore keeps. If it is the command of a stored operation that
  * pass 1 collected, marks that operation as needed by the restore. */

@@ -4,7 +4,8 @@
 
 #include <stdint.h>
 
-/* The node's CPU time per core so far, as sent with each page: in total, and for reading pages. */
+/* The node's CPU time so far, divided by its number of cores: in total (busy_us), and for reading
+ * pages of records (pages_us). The node sends both with each page. */
 struct tr_load_sample {
 	uint64_t node, busy_us, pages_us, at_ns;
 };

@@ -190,7 +190,8 @@ static void compare_figures(const json_t *a, const json_t *b, const char *operat
 	}
 }
 
-/* Returns true if two arrays have the same length, and their objects agree in two members. */
+/* Returns true if two JSON arrays have the same length, and the objects at each index have equal
+ * values for the keys `one` and `two`. */
 static bool compare_lists(const json_t *a, const json_t *b, const char *one, const char *two)
 {
 	bool same = json_array_size(a) == json_array_size(b);

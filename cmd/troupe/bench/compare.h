@@ -22,8 +22,10 @@ RT_NODISCARD rt_err tr_compare_parse(struct rt_bytes text, json_t **out, struct 
  * read. */
 RT_NODISCARD rt_err tr_compare_read(const char *path, json_t **out, struct rt_errinfo *info);
 
-/* Compares two arrays of results. Returns a new JSON object:
- * {"runs":[A,B],"differs":[settings],"figures":[{"of","name","a","b","ratio","clear"}]} */
+/* Compares two arrays of benchmark results. Returns a new JSON object:
+ * {"runs":[A,B],"differs":[settings],"figures":[{"of","name","a","b","ratio","clear"}]}
+ * A and B count the results. Each figure is the metric "name" of the operation "of", with its two
+ * medians and their ratio b/a. "clear" is true if the ranges of the two sides do not overlap. */
 json_t *tr_compare(const json_t *a, const json_t *b);
 void tr_compare_table(const json_t *comparison, struct pr_buffer *out);
 

@@ -12,7 +12,8 @@ static rt_err mix_take_weight(struct rt_bytes *text, double *out, struct rt_erri
 {
 	*out = 1;
 	if (text->size > 0 && (isdigit(text->data[0]) || text->data[0] == '.')) {
-		/* Cut out the number first, so that a name's k or M is not read as a suffix. */
+		/* Parse the number on its own, so that a k or M that begins the operation's name is
+		 * not read as the number's suffix. */
 		struct rt_bytes number = rt_bytes_of(text->data, 0);
 		while (number.size < text->size &&
 			memchr("0123456789.,_", text->data[number.size], 13) != NULL) {
@@ -91,7 +92,7 @@ void tr_operations_done(struct tr_operations *operations)
 void tr_mix_deposits(struct tr_mix *mix, size_t size)
 {
 	char ref[TR_DEPOSIT_MAX + 1];
-	size_t space = size - 2; /* the encoded amount field takes 2 bytes */
+	size_t space = size - 2; /* A deposit's amount takes 2 bytes when encoded. */
 	size_t length = space - 1 - pr_varint_size(space);
 	memset(ref, 'r', length);
 	ref[length] = '\0';

@@ -31,7 +31,8 @@ struct tr_counters {
 
 struct tr_result {
 	struct tr_counters all, operations[TR_OPERATIONS_MAX], stages[1 + TR_STAGES_MAX];
-	/* In the open model, the latency measured from when each call was actually sent. */
+	/* For a test that sends at a fixed rate (the open model): the latency measured from when
+	 * each call was actually sent, not from when it was due. */
 	struct rt_hist service;
 	uint64_t elapsed_ns; /* measured from the end of the warm-up */
 	double cpu_us;

@@ -47,8 +47,8 @@ struct run {
 	struct troupe_client *clients[TR_CONNECTIONS_MAX];
 	struct caller *callers;
 	bool live; /* true if standard error is a terminal */
-	/* `setup` and began_ns change only while no call is in flight. Times count from
-	 * began_ns. */
+	/* `setup` is true while the setup calls before the measured load are made. All times count
+	 * from began_ns. Both fields change only while no call is in flight. */
 	bool setup;
 	uint64_t began_ns;
 

@@ -232,8 +232,8 @@ static rt_err template_take(struct rt_bytes *text, struct tr_piece *out, struct 
 	return RT_OK;
 }
 
-/* Returns true if the parser's error quotes a Unicode space, which would be invisible in the
- * message. */
+/* Returns true if the text that the JSON parser's error quotes begins with a non-ASCII space, which
+ * the user could not see in the message. */
 static bool template_names_blank(const char *complaint)
 {
 	const char *quote = strstr(complaint, "near '");

@@ -75,8 +75,9 @@ static void ask_all(struct check *check)
 	}
 }
 
-/* Asks the nodes with longer replicas again, for hashes up to the end of the shortest replica. All
- * requests are built first, because each response overwrites the ends that they are built from. */
+/* Makes the replicas' log hashes comparable: asks each node that has a longer log of some shard
+ * again, for the hash up to the end of the shortest replica. All requests are built first, because
+ * each response overwrites the last offsets that the requests are built from. */
 static bool ask_again(struct check *check)
 {
 	struct pr_buffer *questions = RT_MUST(calloc(check->count + 1, sizeof(*questions)));

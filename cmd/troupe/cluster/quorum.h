@@ -21,7 +21,8 @@
 
 struct tr_quorum_evidence {
 	const struct tr_topology *earlier, *later;
-	/* The time from the arrival of the earlier status to the request for the later status. */
+	/* The time between receiving the cluster status `earlier` and requesting the status
+	 * `later`. */
 	uint64_t elapsed_ms;
 };
 

@@ -15,8 +15,9 @@
 
 struct scrubbed {
 	const struct tr_member *member;
-	const struct tr_member *callee; /* NULL if the node is called at the local socket */
-	uint64_t passes;                /* scrub passes completed before this request */
+	/* the member to send calls to; NULL to use the node's local socket instead */
+	const struct tr_member *callee;
+	uint64_t passes; /* scrub passes completed before this request */
 	enum tr_exit code;
 };
 

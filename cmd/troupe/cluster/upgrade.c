@@ -26,8 +26,9 @@ static void upgrade_explain_node(const struct tr_topology *topology, json_int_t 
 }
 
 /* Returns the members that keep the cluster from upgrading, as a new array of node numbers. The
- * coordinator's own list covers only the features of its version. So if a member is newer than the
- * coordinator, all members below the newest feature level are returned instead. */
+ * coordinator lists them in "heldBackBy", but considers only the features that its own version
+ * knows. So if a member is newer than the coordinator, all members below the newest member's
+ * feature level are returned instead. */
 static json_t *upgrade_find_holders(const struct tr_topology *topology)
 {
 	const json_t *features = json_object_get(topology->root, "features");

@@ -287,8 +287,9 @@ static void completion_for_troupe(struct completion *c, const char **argv, int l
 
 int tr_complete(int argc, const char **argv)
 {
-	/* Without a terminal on stderr, troupe also never asks whether to trust a CA. The alarm
-	 * bounds what a client's timeout does not, such as a name lookup. */
+	/* Redirecting stderr also keeps troupe from asking whether to trust a CA, which needs a
+	 * terminal. The alarm ends waits that the client's timeout does not cover, such as a DNS
+	 * lookup. */
 	if (argc < 2 || freopen("/dev/null", "w", stderr) == NULL) {
 		return TR_USAGE;
 	}

@@ -249,8 +249,8 @@ void tr_module_add_literal(struct pr_buffer *out, const json_t *value, bool pyth
 				   : json_is_null(value) ? "None"
 							 : "False");
 	} else {
-		/* Only quotes, backslashes and control characters are escaped, in ways that both
-		 * languages share with JSON. */
+		/* json_dumps escapes only quotes, backslashes and control characters, in ways that
+		 * are valid in Python and TypeScript too. */
 		char *text = json_dumps(value, JSON_ENCODE_ANY);
 		pr_buffer_str(out, text != NULL ? text : "\"\"");
 		free(text);

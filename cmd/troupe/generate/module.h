@@ -37,9 +37,11 @@ void tr_module_end(struct tr_module *module);
 
 /* Returns the entry with this name in the declaration's "messages" or "enums", or NULL. */
 json_t *tr_module_find(const struct tr_module *module, const char *list, const char *name);
-/* Returns the top-level identifier for a name and suffix, such as OrderLineInput for "Line" and
- * "Input". `group` separates equal names of different things. The same arguments give the same
- * identifier, and other arguments never do. It is capitalized, and valid until tr_module_end. */
+/* Returns the identifier to use at the top level of the generated code, such as OrderLineInput for
+ * the name "Line" and the suffix "Input" in the type `order`. Things that have the same name get
+ * different identifiers if their `group` differs. The same arguments always give the same
+ * identifier, and other arguments never do. The result is capitalized, and valid until
+ * tr_module_end. */
 const char *tr_module_name(
 	struct tr_module *module, const char *group, const char *name, const char *suffix);
 /* Makes `name` unique, and adds it to `set`. The name gets a suffix if it is already in `set`, or
@@ -47,7 +49,8 @@ const char *tr_module_name(
 void tr_module_claim(json_t *set, const char *reserved, char name[TR_MODULE_NAME]);
 /* Appends the value as a literal of Python or, if `python` is false, of TypeScript. */
 void tr_module_add_literal(struct pr_buffer *out, const json_t *value, bool python);
-/* Appends the declaration as a literal, with one line for each item of its lists. */
+/* Appends the aggregate type's declaration as a Python or TypeScript literal, with one line for
+ * each item of its lists. */
 void tr_module_add_declaration(const struct tr_module *module, const char *indent, bool python);
 /* Returns the field's constants as a new array. Returns NULL unless all are strings, integers or
  * booleans, the only values for which both languages have literal types. */

@@ -26,8 +26,8 @@ static void deleted_take(struct ps_pid_table *deleted, const Troupe__Sweeps__Fre
 	}
 }
 
-/* The loop ends at BAD_REQUEST, which is the response for a shard that does not exist, and from a
- * node that does not know the query. */
+/* Asks shard 0, 1, 2 and so on for its deleted entities, until BAD_REQUEST. That is the response
+ * for a shard that does not exist, and also from a node that does not know the query. */
 enum tr_exit tr_deleted_fetch(
 	const struct tr_options *options, struct troupe_client *client, struct ps_pid_table *out)
 {

@@ -45,7 +45,9 @@ struct tr_rows {
 	uint32_t notice_count;
 	uint64_t noticed[NOTICES_MAX]; /* hashes of the ignored names already reported */
 	struct tr_split split;
-	json_t *deletions; /* the deletion events in the current line of a feed, or NULL */
+	/* the deletion events in the current line, if the input is an export of the feed; or
+	 * NULL */
+	json_t *deletions;
 	size_t deletions_taken;
 };
 
@@ -406,7 +408,8 @@ static bool rows_take_csv(struct tr_rows *rows, struct tr_row *out)
 
 /* ---- the format ---- */
 
-/* Returns true if the line looks like a CSV header. If it is invalid, sets ROWS_ENDED. */
+/* Returns true if the current line looks like a CSV header, and then sets rows->format: to
+ * ROWS_CSV, or to ROWS_ENDED if the header's columns are invalid. */
 static bool rows_take_header(struct tr_rows *rows)
 {
 	bool found = false;

@@ -1,4 +1,5 @@
-/* transfer.c - cuts the sorted events into pieces, and sends those of many entities at once. */
+/* transfer.c - splits each entity's sorted events into pieces that fit into one call, and sends the
+ * pieces of many entities concurrently. */
 #include "cmd/troupe/import/transfer.h"
 
 #include <inttypes.h>
@@ -14,7 +15,8 @@
 
 #define ROUND_PIECES       4096u
 #define ROUND_BYTES        (4u * 1024u * 1024u)
-/* A read of stored events is batched if the input's events to compare them with fit this size. */
+/* A read of an entity's stored events shares a message with other calls only if the imported events
+ * that it is compared with have at most this size. That bounds the response. */
 #define BATCHED_READ_BYTES (16u * 1024u)
 
 /* A piece: consecutive events of one entity that fit into one call. Pieces are sent in rounds of
@@ -28,8 +30,8 @@ struct transfer_piece {
 	uint64_t next_seq;    /* the sequence number of the first event in `rest` */
 	uint64_t stored_seq;  /* the cluster has stored at least this many events of the entity */
 	bool ends_deleted;
-	/* True if the history may start at next_seq: the source has removed the earlier events, and
-	 * the cluster has none of the entity's events. */
+	/* True if the imported history may start at next_seq instead of 1: the source of the import
+	 * has removed the earlier events, and the cluster has none of the entity's events. */
 	bool skips;
 	bool refused; /* the entity's further events are refused too */
 	/* In a dry run: the cluster lacks this piece's events, so the entity's later events count
@@ -50,10 +52,11 @@ struct tr_transfer {
 	size_t size;
 	uint8_t bytes[ROUND_BYTES];
 
-	/* The outcome of this round's calls. `progressed` is true if at least one did not fail. */
+	/* The outcome of the calls that were last sent together, one for each item of `pieces`.
+	 * `progressed` is true if at least one did not fail. */
 	bool progressed;
-	uint32_t failed; /* the index of a piece whose call has failed */
-	int code;        /* the error code of that call */
+	uint32_t failed; /* index in `pieces` of a batch of events whose call has failed */
+	int code;        /* the error code of the call for pieces[failed] */
 	char error[RT_ERRINFO_TEXT];
 };
 
@@ -91,7 +94,8 @@ static struct pr_event transfer_event_at(const struct transfer_piece *piece, uin
 	return event;
 }
 
-/* Removes the next `count` events from the piece, and adds their number to *counter. */
+/* Removes the next `count` events from `piece`, one entity's batch of events, and adds their number
+ * to *counter. */
 static void transfer_pass(struct transfer_piece *piece, uint64_t count, uint64_t *counter)
 {
 	struct rt_bytes item;
@@ -229,8 +233,8 @@ static void transfer_hear(void *arg, uint32_t index, const struct troupe_answer 
 
 /* ---- rounds ---- */
 
-/* Builds the next call for a piece (consecutive events of one entity). A dry run sends imports
- * without events, which get the same responses as imports with events. */
+/* Builds the next call for a piece (consecutive events of one entity). A dry run sends the import
+ * command without its events, so that nothing is written but the response is the same. */
 static struct troupe_call transfer_call(
 	const struct tr_transfer *transfer, const struct transfer_piece *piece, uint8_t request[32])
 {
@@ -253,7 +257,8 @@ static struct troupe_call transfer_call(
 	return call;
 }
 
-/* Makes the next call for each unfinished piece. Returns false if all pieces are finished. */
+/* Makes the next call for each unfinished piece (consecutive events of one entity). Returns false
+ * if all pieces are finished. */
 static bool transfer_step(struct tr_transfer *transfer, bool may_batch)
 {
 	struct tr_call_group group;
@@ -289,8 +294,9 @@ enum tr_exit tr_transfer_flush(struct tr_transfer *transfer)
 		if (transfer->progressed) {
 			continue;
 		}
-		/* Retry the reads one by one. The stored events may be far larger than the input's,
-		 * and may have overfilled a batch's response. */
+		/* Retry the reads of stored events one by one. Those events may be far larger than
+		 * the ones being imported, and may have exceeded the size limit of a batch's
+		 * response. */
 		if (may_batch && transfer_is_reading(&transfer->pieces[transfer->failed])) {
 			may_batch = false;
 			continue;

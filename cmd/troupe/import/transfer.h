@@ -22,7 +22,8 @@ struct tr_transfer_counts {
 
 struct tr_transfer;
 
-/* The arguments must outlive the result, which adds to *counts. */
+/* Creates a transfer, which sends imported events to the cluster and adds their numbers to *counts.
+ * The arguments must outlive the transfer. */
 struct tr_transfer *tr_transfer_new(const struct tr_options *options, struct troupe_client *client,
 	const struct tr_types *types, struct tr_diagnostics *report,
 	struct tr_transfer_counts *counts);

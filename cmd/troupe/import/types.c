@@ -86,9 +86,9 @@ static enum tr_exit types_declare(
 			      info.text);
 }
 
-/* Sends an empty import, to detect a missing permission, worker or upgrade before a long input is
- * read. The audit log records the call, except in a dry run, which sets an expected sequence
- * number. */
+/* Sends an import without events, so that a missing permission, a missing worker or a cluster that
+ * is too old is detected before a long input is read. The audit log records the call, except in a
+ * dry run, whose call has an expected sequence number. */
 static enum tr_exit types_probe(const struct tr_types *types, const char *type)
 {
 	const struct tr_options *options = types->options;

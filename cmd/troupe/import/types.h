@@ -17,7 +17,8 @@
 
 struct tr_types;
 
-/* The arguments must outlive the result. */
+/* Creates the object that checks and encodes imported events by their types' declarations. The
+ * arguments must outlive it. */
 struct tr_types *tr_types_new(const struct tr_options *options, struct troupe_client *client,
 	struct tr_diagnostics *report);
 void tr_types_free(struct tr_types *types);

@@ -39,8 +39,8 @@ rt_err tr_value_number(struct rt_bytes cell, uint64_t *out, struct rt_errinfo *i
 					(strcmp(at + 1, "0") == 0 || strcmp(at + 1, "00") == 0)))) {
 		return RT_OK;
 	}
-	/* Other notations are accepted only below 1000: a large number with an exponent has lost
-	 * digits. */
+	/* Other notations, such as an exponent, are accepted only below 1000: a spreadsheet that
+	 * writes a large number with an exponent has rounded it. */
 	uint32_t small;
 	if (cmd_cell_whole(text, &small) && small < 1000) {
 		*out = small;

@@ -26,7 +26,8 @@ struct waiting {
 	bool terminal;
 	const char *verb; /* rebuild or take-over */
 	uint64_t before;  /* the generation that was live before the rebuild */
-	char *reached;    /* the position that a subscription had before; otherwise NULL */
+	/* for a subscription: its feed position before the rebuild; NULL for a projection */
+	char *reached;
 	uint32_t looks, ended_looks;
 	bool done;
 };
@@ -52,9 +53,10 @@ static void cli_rebuild_catch_leaving(void)
 }
 
 /* ---- progress ---- */
-/* Returns true if the rebuilt view is live. Clusters that share a database each have a slot, which
- * numbers its own generations. So a take-over, which moves this cluster's view to slot 0, cannot
- * compare generations. A projection in workers has no slots. */
+/* Returns true if the rebuilt view is live, which normally shows as a higher generation number.
+ * Clusters that share a database each have a slot, and each slot numbers its own generations. A
+ * take-over moves this cluster's view to slot 0, so for a take-over the slot is checked instead. A
+ * projection in workers has no slots. */
 static bool cli_rebuild_is_live(const struct waiting *waiting, const struct tr_model_status *model)
 {
 	if (strcmp(waiting->verb, "take-over") == 0) {

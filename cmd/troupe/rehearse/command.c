@@ -180,8 +180,8 @@ static bool rehearse_start_programs(struct tr_rehearsal *rehearsal)
 
 /* ---- types ---- */
 
-/* Counts the type's entities, in total and for each hash bucket. If `buckets` is NULL, returns 1 at
- * the first entity. */
+/* Returns the number of the type's entities, and counts them in `buckets` by the hash of their ids,
+ * for sampling. If `buckets` is NULL, only tests whether any entity exists, and returns 1 or 0. */
 static uint64_t rehearse_count(struct tr_rehearsal *rehearsal, const char *type, uint32_t *buckets)
 {
 	struct tr_listing *listing = &rehearsal->listing;
@@ -198,7 +198,8 @@ static uint64_t rehearse_count(struct tr_rehearsal *rehearsal, const char *type,
 			count++;
 		}
 	}
-	/* FORBIDDEN is no error for the types of other programs, which the token need not cover. */
+	/* When only probing for entities of a type that another program may serve, FORBIDDEN is no
+	 * error: the token need not cover that type. */
 	if (listing->ended && listing->request.code != TROUPE_OK &&
 		(buckets != NULL || listing->request.code != TROUPE_FORBIDDEN)) {
 		tr_rehearsal_fail_request(rehearsal, &listing->request, "list entities");
@@ -268,7 +269,8 @@ static void rehearse_choose_reference(struct tr_rehearsal *rehearsal, struct tr_
 	}
 }
 
-/* Chooses the type's sample and what to compare with. Returns false if nothing can be replayed. */
+/* Chooses which of the type's entities to replay, and which code's states to compare with. Returns
+ * false if nothing can be replayed. */
 static bool rehearse_plan(
 	struct tr_rehearsal *rehearsal, const struct sample_size *size, struct tr_type_plan *plan)
 {

@@ -9,7 +9,8 @@
 
 #define LOAD_FLAGS (JSON_DECODE_ANY | JSON_ALLOW_NUL)
 #define EXACT_MAX  9007199254740992.0 /* 2^53 */
-/* Byte-identical states are parsed only to record their fields, and only up to this size. */
+/* If both releases compute byte-identical states, the state is parsed only to note which fields
+ * both releases have, and only if it is no larger than this. */
 #define WALKED_MAX (64u << 10)
 
 /* One step of a path into both states. The path is formatted as text only when needed. */
@@ -61,7 +62,8 @@ static void step_print(const struct step *step, bool exact, struct pr_buffer *ou
 	}
 }
 
-/* Returns the path as text, which is valid until the next call. */
+/* Returns the path to `step` as text, such as lines[2].note, valid until the next call. Unless
+ * `exact` is set, list indexes are left out, and keys that are not fields become "*". */
 static const char *walk_path(struct walk *walk, const struct step *step, bool exact)
 {
 	walk->text.size = 0;
@@ -128,7 +130,8 @@ static bool walk_has_fields(const struct walk *walk, const struct step *step, co
 	return known;
 }
 
-/* Finds or adds the field's entry in the table. Returns NULL if the table is full. */
+/* Finds or adds the entry in comparer->fields for the state's field at `step`. Returns NULL if that
+ * array is full. */
 static struct tr_state_field *walk_find_field(struct walk *walk, const struct step *step)
 {
 	struct tr_comparer *comparer = walk->comparer;

@@ -41,7 +41,8 @@ struct tr_state_field {
 	uint64_t lone; /* number of entities in which only one release had the field */
 	/* tr_comparer.round when `lone` was last raised, so that each comparison counts once */
 	uint64_t last_round;
-	char example[PR_ID_MAX + 1]; /* the id of one of those entities */
+	/* the id of one entity in which only one release had the field */
+	char example[PR_ID_MAX + 1];
 };
 
 /* The state of the comparison for the entities of one type. */

@@ -34,7 +34,8 @@ const char *tr_listing_next(struct tr_listing *listing);
 /* Frees the listing. Call it after the source is closed. */
 void tr_listing_done(struct tr_listing *listing);
 
-/* A sample: all entities whose hash bucket is below `bucket`, and `left` more from that bucket. */
+/* A sample of entities, which are sorted into buckets by a hash of their ids. It takes all entities
+ * in the buckets below `bucket`, and `left` more entities from `bucket` itself. */
 struct tr_sample {
 	uint32_t bucket;
 	uint64_t left;

@@ -15,7 +15,8 @@
 #define RESULTS_MAX  (256u << 20)
 #define POLL_MS      1000u
 #define RETRY_MS     1000u
-#define EXIT_WAIT_MS 500u /* how long a program may take to exit after closing its connection */
+/* how long the rehearsed worker program may take to exit after closing its connection */
+#define EXIT_WAIT_MS 500u
 #define RESTARTS_MAX 12u
 
 /* ---- turns ---- */

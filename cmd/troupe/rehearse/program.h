@@ -90,7 +90,8 @@ RT_NODISCARD rt_err tr_program_start(struct tr_program *program, const char *con
 /* Stops the program. The `done` callbacks of its pending turns are not called. */
 void tr_program_stop(struct tr_program *program);
 
-/* Returns the type with this name, or NULL if the program does not declare it. */
+/* Returns the aggregate type with this name, or NULL if the rehearsed worker program does not
+ * declare it. */
 const struct ac_type *tr_program_type(const struct tr_program *program, const char *name);
 /* Queues a turn. Its `done` callback runs once, from tr_program_step. */
 void tr_program_submit(struct tr_program *program, struct tr_turn *turn);

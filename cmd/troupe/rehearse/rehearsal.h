@@ -63,9 +63,9 @@ void tr_rehearsal_fail_request(
 /* Restores --backup into rehearsal->data and starts a node on it. Returns false if the rehearsal
  * has failed. */
 bool tr_backup_node_start(struct tr_rehearsal *rehearsal, char out_url[TR_SOCKET_PATH + 8]);
-/* Declares a type to the backup's node, as a worker would, without taking any work. The node lacks
- * the module of a type that ran inside the original nodes, and would otherwise serve none of its
- * events. */
+/* Declares a type to the node that serves the restored backup, as a worker would, without taking
+ * any work. If the type ran as a C module in the original cluster, this node lacks that module, and
+ * would otherwise serve none of the type's events. */
 void tr_backup_node_declare(struct tr_rehearsal *rehearsal, const struct ac_type *type);
 
 #endif

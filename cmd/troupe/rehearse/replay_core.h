@@ -26,9 +26,12 @@ struct tr_replay {
 	char id[PR_ID_MAX + 1];
 	struct rt_bytes unsent; /* the events of the page that have not been sent yet */
 	bool more;              /* true if more pages follow */
-	bool is_long;           /* has several pages of events, and counts in `long_count` */
-	bool listed;            /* true if the entity's finding is printed, not only counted */
-	bool compares;          /* true while an old state is available to compare with */
+	/* the entity has several pages of events, and counts against LONG_MAX_AT_ONCE
+	 * (`long_count`) */
+	bool is_long;
+	bool listed; /* true if the entity's finding is printed, not only counted */
+	/* true while there is a reference state with which to compare the new code's state */
+	bool compares;
 	uint32_t turns_pending;
 	/* `asked`: the last turn asked the workers under rehearsal to return the entity's state.
 	 * `alone`: that turn was sent while no other turn was in flight. */
@@ -43,7 +46,9 @@ struct tr_replay {
 	uint64_t seq_before;       /* the sequence number before the last turn */
 	struct tr_event_ref event; /* the last event that was sent */
 	uint64_t seq_counted;
-	uint64_t stop; /* the sequence number at which the states are compared; 0 for the end */
+	/* the sequence number at which the replay stops and the entity's states are compared; 0 for
+	 * the end of the history */
+	uint64_t stop;
 
 	/* The range of events, after `from` and up to `to`, whose turn failed. Each is now sent in
 	 * a turn of its own, to find the event that fails. */
@@ -51,8 +56,8 @@ struct tr_replay {
 		uint64_t from, to;
 		bool alone;
 	} suspect;
-	/* The search for the first event after which the states differ. They are known to be equal
-	 * after the event `same_seq`. */
+	/* The search for the first event after which the two compared versions of the code give
+	 * different states. The states are known to be equal after the event `same_seq`. */
 	struct tr_search {
 		uint64_t same_seq, bytes;
 		bool bisecting;

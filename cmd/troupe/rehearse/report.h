@@ -27,10 +27,12 @@ struct tr_event_ref {
 struct tr_report {
 	bool json, terminal, bar_shown;
 	uint64_t begun_ms, progress_ms;
-	uint64_t expected;      /* the number of entities counted before the replay */
+	/* number of entities to replay, counted beforehand to show the progress */
+	uint64_t expected;
 	uint64_t type_findings; /* findings about a whole type, not one entity */
 	struct tr_totals totals;
-	uint64_t notes[TR_NOTES_MAX]; /* hashes of the notes already printed */
+	/* hashes of the messages about whole types already printed, so that each is printed once */
+	uint64_t notes[TR_NOTES_MAX];
 	uint32_t note_count;
 	struct pr_buffer line;
 };

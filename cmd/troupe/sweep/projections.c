@@ -161,8 +161,9 @@ static json_t *projection_judge(struct projections_check *check, const json_t *p
 				 what, name);
 }
 
-/* Adds a problem to `found`, and takes ownership of `problem`. Every member lists the projections
- * that run in workers, so a name that is already in `found` is not added for another member. */
+/* Adds a problem to `found`, and takes ownership of `problem`. Every node reports the projections
+ * that run in workers, so another node's report of a projection that is already in `found` is
+ * skipped. */
 static void projections_add_problem(json_t *found, const json_t *projection, json_t *problem)
 {
 	const char *name = cmd_text_of(projection, "name"),

@@ -53,7 +53,8 @@ struct receipt {
 	Troupe__Sweeps__Outcome *outcome; /* NULL if no outcome was stored */
 	uint64_t time_ms;
 	struct rt_bytes by;
-	const char *subject; /* the first requested subject that the erasure names */
+	/* the first of the people that the user asked about whom this erasure covers */
+	const char *subject;
 };
 
 struct receipts {

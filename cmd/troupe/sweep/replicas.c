@@ -86,7 +86,8 @@ static size_t replicas_count(
 	return open;
 }
 
-/* Like replicas_count, but summed over all nodes that are not stalled. */
+/* Returns the number of shard replicas that have not applied their newest sweep yet (see
+ * replicas_count), summed over all nodes that do not report a stalled sweep. */
 static size_t replicas_count_working(const struct replicas *replicas, bool or_purge)
 {
 	size_t working = 0;

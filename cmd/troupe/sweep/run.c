@@ -255,8 +255,9 @@ static void sweeping_take_report(
 	}
 }
 
-/* Starts the sweep, and polls until every shard has a result. Each Start command goes into the
- * audit log, so it is sent again only for shards that have lost it or did not accept it. */
+/* Starts the sweep, and polls until every shard has a result. Each Start command adds an entry to
+ * the audit log, so Start is resent only for the shards that no longer know the sweep, or did not
+ * accept it. */
 static enum tr_exit sweeping_plan(struct sweeping *sweeping, Troupe__Sweeps__Start start)
 {
 	for (bool first = true; first || sweeping->open_count > 0; first = false) {
@@ -417,8 +418,9 @@ enum tr_exit tr_sweep_run(const struct tr_options *options, Troupe__Sweeps__Star
 	if (code == TR_DONE && sweeping->copies->count > 0) {
 		code = sweeping_check_copies(sweeping, start);
 	}
-	/* The sweep that ends a deleted entity's timers or releases its unique values leaves its
-	 * tombstone in place, so making its id reusable takes a second sweep. */
+	/* A sweep that ends a deleted entity's timers, or releases the unique values that the
+	 * entity had reserved, leaves the tombstone in place. Making the entity's id reusable then
+	 * takes a second sweep. */
 	if (code == TR_DONE && start->frees && !start->dry_run &&
 		sweeping->counts.tombstones == 0) {
 		tr_sweeping_await_owners(sweeping);

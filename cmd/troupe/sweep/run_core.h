@@ -24,10 +24,12 @@ struct sweeping {
 	bool has_named_keys;
 	const struct tr_options *options;
 	struct troupe_client *client;
-	struct tr_subjects *copies; /* ids under which the erased people's entities were copied */
+	/* the ids of copies of the entities of the people being erased */
+	struct tr_subjects *copies;
 	Troupe__Sweeps__Counts counts;
-	uint64_t sweeps[TR_SHARDS_MAX]; /* the number of each shard's sweep */
-	bool open[TR_SHARDS_MAX];       /* true until the shard's result has arrived */
+	/* for each shard, the offset of its sweep's last record, which identifies the sweep */
+	uint64_t sweeps[TR_SHARDS_MAX];
+	bool open[TR_SHARDS_MAX]; /* true until the shard's result has arrived */
 	uint32_t shard_count, open_count;
 	/* shards to which the sweep's Start command must be sent again */
 	uint32_t again[TR_SHARDS_MAX], again_count;
@@ -43,7 +45,8 @@ struct sweeping {
 	enum tr_exit code; /* the combined result of the finished shards */
 };
 
-/* Notes a place that may still hold the old values, which makes the command fail. */
+/* Notes that `left`, a kind of storage, may still hold the values that were to be removed. The
+ * command then exits with an error. */
 static inline void sweeping_fall_short(struct sweeping *sweeping, enum left left)
 {
 	sweeping->left[left] = true;
@@ -56,7 +59,9 @@ void tr_sweeping_await_owners(struct sweeping *sweeping);
 /* Prints the result of --find. Timers and runs have already been listed on standard error. */
 enum tr_exit tr_sweeping_print_findings(
 	struct sweeping *sweeping, const Troupe__Sweeps__Start *start);
-/* Waits for the replicas and consumers, stores the receipt, and says whether all is complete. */
+/* Waits for the replicas and consumers to apply the sweep, and stores the receipt: the cluster's
+ * record of the outcome of an erasure or redaction. The exit code says whether the removal is
+ * complete. */
 enum tr_exit tr_sweeping_await(struct sweeping *sweeping, const Troupe__Sweeps__Start *start);
 
 #endif

@@ -17,8 +17,9 @@ struct tr_timer_rpc {
 	Troupe__Timers__Ask fields;
 	struct rt_arena words;
 	struct troupe_client *client;
-	bool missed[TR_SHARDS_MAX]; /* shards already reported as left out */
-	bool incomplete;            /* true if a shard did not respond */
+	/* shards for which the error "left out of the result" has been printed */
+	bool missed[TR_SHARDS_MAX];
+	bool incomplete; /* true if a shard did not respond */
 };
 
 /* Copies the argument `typed` to *out without surrounding whitespace; NULL becomes "". If the

@@ -292,8 +292,9 @@ static void delivery_stepped(struct request *request)
 	troupe__consumers__stepped__free_unpacked(stepped, NULL);
 }
 
-/* Asks the consumer service for the command's id, with a Step call. This is done before every
- * attempt, so that the retries end when an operator skips the event. */
+/* Asks the consumer service which command id to use for a process manager's command, with a Step
+ * call. This is done before every attempt to send the command, so that the retries end when an
+ * operator skips the event. */
 static void delivery_step(struct request *request)
 {
 	const struct pr_call *in = &request->order->call.in;

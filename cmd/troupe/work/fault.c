@@ -98,7 +98,8 @@ const char *tr_fault_text(void)
 void tr_fault_end(void)
 {
 	int count = fault.frame_count;
-	/* A crash in this function runs it again, and must then skip the stack trace. */
+	/* If this function crashes, the crash handler calls it again, and that second call must
+	 * skip the stack trace. */
 	fault.frame_count = 0;
 	if (fault_count_of(fault.key)->count == 0) {
 		backtrace_symbols_fd(fault.frames, count, STDERR_FILENO);

@@ -5,7 +5,8 @@
 #ifndef CMD_TROUPE_WORK_FIELDS_H
 #define CMD_TROUPE_WORK_FIELDS_H
 
-/* Each message starts a new line. A name that ends in _FIELDS is its last field number plus 1. */
+/* The fields of each message begin on a new line. A name that ends in _FIELDS is that message's
+ * last field number plus 1. */
 /* clang-format off */
 enum {
 	TURNS_BATCH = 1, TURNS_TURN, TURNS_FORGET, TURNS_NODE,

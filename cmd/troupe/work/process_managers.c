@@ -16,11 +16,14 @@
 #include "runtime/base/log.h"
 
 #define PAUSE_MS   100u
-#define POLL_MS    500u /* under 1 s, after which the client abandons a silent node */
+/* Duration of a long poll. It is under 1 s, because the client gives up on a node that is silent
+ * for that long. */
+#define POLL_MS    500u
 #define CALL_MS    3000u
 #define DRAIN_MS   3000u
 #define LEAVE_MS   500u
-#define WELCOME_MS 5u /* interval between checks of tr_shared.welcomed */
+/* interval between checks of whether a node has accepted the aggregates (tr_shared.welcomed) */
+#define WELCOME_MS 5u
 
 struct consumer {
 	struct tr_deliveries deliveries;

@@ -119,7 +119,8 @@ static void session_close(struct session *session, const char *why)
 	}
 }
 
-/* Returns true if the node already has a working session through another address. */
+/* Returns true if this worker already has a working session with the same node, through another of
+ * that node's addresses. */
 static bool session_has_twin(const struct session *session)
 {
 	const struct tr_addresses *addresses = session->all->addresses;
@@ -243,8 +244,8 @@ static void session_welcomed(struct session *session, struct rt_bytes payload)
 	if (session_has_twin(session)) {
 		session_say_bye(session, NULL);
 	} else {
-		/* After a restart, log at debug level, so that the fault's message stays the last
-		 * line of the log. */
+		/* After a fault has restarted this worker process, log at debug level, so that the
+		 * fault's message stays the last line of the log. */
 		bool news = !session->all->work->restarted || session->pause_ms != 0;
 		rt_log(news ? RT_LOG_INFO : RT_LOG_DEBUG, "work",
 			"works for node %" PRIu64 " at %s", welcome->node, session->url);

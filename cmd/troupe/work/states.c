@@ -12,7 +12,8 @@
 #define FETCHED_BYTES  256u
 #define OVERHEAD_BYTES 32u /* per state: malloc's overhead, and its share of the buckets */
 
-/* A node numbers a session's states consecutively (their keys), so they rarely share a bucket. */
+/* Returns the hash bucket of an entity state's key. A node assigns consecutive key numbers within a
+ * session, so these states rarely share a bucket. */
 static struct tr_state **states_bucket(const struct tr_states *states, struct tr_key key)
 {
 	return &states->buckets[(key.number + rt_hash_mix(key.session)) & states->mask];

@@ -1,5 +1,6 @@
 /*
- * states.h - a worker's cache of entity states, keyed by session and key, with a memory budget.
+ * states.h - a worker's cache of entity states, with a memory budget. A state is found by the
+ * session and by the number that the node uses for the entity in that session (struct tr_key).
  *
  * The least recently used states are evicted first. A state that is waiting for more of its history
  * is never evicted; otherwise an entity larger than the budget could never be served.

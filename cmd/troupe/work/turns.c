@@ -41,7 +41,8 @@ struct turn {
 	struct tr_state *state;
 	const struct troupe_aggregate *aggregate;
 	enum turn_stage stage;
-	size_t outcome;             /* offset of the current outcome in the results */
+	/* byte offset in `results` of the Outcome message that is being written */
+	size_t outcome;
 	struct rt_bytes command_id; /* the id of the command that is being handled */
 	bool malformed;
 	sigjmp_buf *way_out;
@@ -89,8 +90,8 @@ static void turn_put_text(struct turn *turn, unsigned number, const char *text)
 	pr_utf8_sanitize((char *)turn->results->data + turn->results->size - size, size);
 }
 
-/* Logs a fault, prefixed with the entity. Faults of one type with the same `kind` and `name` count
- * as repeats. */
+/* Logs a failure of the module's code, prefixed with the entity. Failures with the same aggregate
+ * type, `kind` and `name` count as repeats, of which tr_fault_log logs only a few. */
 RT_PRINTF(4, 5)
 static void turn_log(
 	const struct turn *turn, const char *kind, struct rt_bytes name, const char *format, ...)

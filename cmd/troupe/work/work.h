@@ -28,8 +28,9 @@ struct tr_shared {
 	 * which restarts the child that runs the process managers, so that its clients get the new
 	 * addresses. */
 	struct tr_addresses addresses;
-	_Atomic bool welcomed;               /* true once a node has accepted the aggregates */
-	uint64_t sessions[TR_PROCESSES_MAX]; /* the last session of each process manager */
+	_Atomic bool welcomed; /* true once a node has accepted the aggregates */
+	/* for each process manager, the id of its last session with the cluster */
+	uint64_t sessions[TR_PROCESSES_MAX];
 	/* How often a child process has crashed while a process manager was handling an event.
 	 * `blames` holds the events of the newest TR_BLAMES_MAX such crashes. */
 	_Atomic uint64_t blame_count;

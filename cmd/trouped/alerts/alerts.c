@@ -38,10 +38,12 @@ struct td_alerts {
 	uint32_t logged;          /* one bit for each kind that has been logged as active */
 	struct td_status_probe probe;
 
-	/* Its lock guards the fields below, which the alerts thread may read without it. */
+	/* thread.lock guards the fields below. Only the alerts thread may read them without the
+	 * lock. */
 	struct rt_background thread;
 	struct td_alert_subject subject;
-	/* Results of the last check; `lasting` includes the alerts of other nodes. */
+	/* The alerts found by the last check. `instant` has those that one status alone shows
+	 * (instant_rules.h); `lasting` has the others, including the alerts of other nodes. */
 	struct td_alert_list instant, lasting;
 	struct pr_buffer peers;
 };
@@ -58,8 +60,9 @@ static void alerts_add_projections(const struct td_alerts *alerts, json_t *statu
 
 /* ---- adding the alerts to a status ---- */
 
-/* Returns the text of a status after its opening brace and its own "attention". The fields are not
- * reformatted, so numbers keep their digits. */
+/* Returns the JSON text of a status after its opening brace, and after its leading field
+ * "attention" (the alerts) if it has one. The fields are not reformatted, so numbers keep their
+ * digits. */
 static struct rt_bytes alerts_fields(struct rt_bytes status)
 {
 	size_t at = 1;
@@ -146,8 +149,8 @@ uint64_t td_alerts_silent_ms(const struct td_alerts *alerts)
 
 /* ---- the check, once a second ---- */
 
-/* Gets the node's status. A stuck shard thread must not silence the alerts, so after a timeout the
- * status without "threads" is used. */
+/* Gets the node's status. A stuck shard thread must not silence the alerts, so after a timeout this
+ * returns the brief status, which lacks the shard threads' section ("threads"). */
 static json_t *alerts_status(struct td_alerts *alerts)
 {
 	const struct td_alerts_options *options = &alerts->options;

@@ -149,9 +149,9 @@ static void peer_rules_check_link(const struct td_peer_rules *peers, struct td_p
 	bool expected = one->gossip == NULL || cmd_flag_of(one->gossip, "leaving");
 	one->down = td_sustained_for(
 		&one->unlinked, !one->linked, expected ? EXPECTED_CHECKS : DOWN_CHECKS);
-	/* A node that waits for a repair before it can start is connected, but sends no gossip. An
-	 * old release never sends gossip, so the alert also requires earlier gossip, or that the
-	 * node counts as dead. */
+	/* A node that waits for a repair before it can start is connected, but sends no health
+	 * gossip. Nodes of old Troupe versions never send any, so alert only if the node has sent
+	 * gossip before, or counts as dead. */
 	if (td_sustained_for(&one->mute, one->linked && one->unheard > 0,
 		    expected ? EXPECTED_CHECKS : STALE_CHECKS) &&
 		(one->gossip != NULL || one->dead)) {
@@ -213,8 +213,8 @@ static unsigned long long peer_rules_lag(const json_t *threads, uint64_t node)
 	return lag;
 }
 
-/* A peer raises an alert only while its lag is large and grows. Once the alert is active, the lag
- * must shrink by a sixteenth between two checks to end it. */
+/* Raises an alert about a peer only while its replication lag is large and grows. An active alert
+ * lasts until the lag is no longer large, or shrinks by a sixteenth between two checks. */
 void td_peer_rules_check_lag(
 	struct td_peer_rules *peers, const json_t *threads, struct td_alert_list *out)
 {

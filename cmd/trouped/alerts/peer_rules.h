@@ -39,8 +39,9 @@ struct td_peer_rules {
 	struct td_peer_health all[TD_PEER_RULES_MAX];
 };
 
-/* Begins a check: updates the peers from the latest gossip of all members, which the caller still
- * owns afterwards. Also fills in the names in *subject, whose `node` must be set. */
+/* Begins one evaluation of the alert rules: updates `peers` from `bulletins`, the latest health
+ * reports of all members, which the caller still owns afterwards. Also fills in the names in
+ * *subject, whose `node` must be set. */
 void td_peer_rules_update(struct td_peer_rules *peers, const struct sh_health *bulletins,
 	uint32_t count, struct td_alert_subject *subject);
 /* Adds the alerts that peers have reported, and alerts for peers that are down and for wrong

@@ -13,7 +13,9 @@
  * bursts, and few enough for every node to know of the alert within 10 s. */
 #define NO_QUORUM_CHECKS  4u
 #define LEADERLESS_CHECKS 7u
-#define STARTING_CHECKS   30u /* the nodes of a cluster do not start at the same moment */
+/* Replaces the two limits above until all shards have had a leader, because the nodes of a cluster
+ * do not start at the same moment. */
+#define STARTING_CHECKS   30u
 #define SLOW_CHECKS       4u
 /* Two checks, not one: a shard thread also seems silent right after the whole process was
  * suspended. */

@@ -16,11 +16,12 @@
 #include "runtime/base/text.h"
 
 #define ABSENT_MS      5000u /* long enough to ignore a worker's restart or a new leader */
-/* How long a consumer may lack a worker before an alert. It is shorter than ABSENT_MS, because the
- * consumer's lease must expire first. */
+/* How long a consumer may lack a worker before an alert. It is shorter than ABSENT_MS, because this
+ * time starts only after the lease of the consumer's last worker has expired. */
 #define UNOWNED_MS     3000u
 #define PAUSED_MS      600000u
-/* How long the alert lasts after the last failed call; longer than a call waits. */
+/* How long the alert about calls that no worker served lasts after the last such call. This is
+ * longer than a call waits for a worker. */
 #define UNSERVED_MS    8000u
 #define DIFFERS_MS     3600000u /* how long the alert lasts after a state last differed */
 #define WAITING_CHECKS 3u
@@ -133,7 +134,8 @@ static bool worker_rules_is_sibling(const json_t *one, const json_t *other)
 	       cmd_text_is(other, PR_FIELD(name), cmd_text_of(one, PR_FIELD(name)));
 }
 
-/* If the projection writes several databases, adds this database to the alert and its command. */
+/* If the projection writes to several databases, names the database of `one` in the alert's text,
+ * and adds --database to the `troupe` command that the alert suggests. */
 static void worker_rules_add_database(const json_t *list, const json_t *one, struct wording *out)
 {
 	const char *database = cmd_text_of(one, PR_FIELD(database));
@@ -341,8 +343,9 @@ static bool worker_rules_is_replaced(const json_t *list, const json_t *one)
 	return false;
 }
 
-/* Adds an alert for a consumer that has no worker, has tables of a higher version than its workers,
- * or has consumed a log that has since diverged. Returns false if no alert was added. */
+/* Adds an alert for a consumer that has no worker, whose tables were built by a higher version than
+ * its workers run, or that has consumed events of another history, as after a restore. Returns
+ * false if no alert was added. */
 static bool worker_rules_say_unwritten(
 	const json_t *one, const struct wording *w, struct td_alert_list *out)
 {

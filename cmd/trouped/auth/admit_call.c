@@ -40,7 +40,8 @@ struct td_call_wrapper {
 	struct td_caller caller;
 	struct td_auth *auth; /* set only to audit a removal by a caller without a token */
 	LIST_ENTRY(td_call_wrapper) place;
-	uint8_t bytes[]; /* for a read that may wait: a copy of all that call.in points to */
+	/* for a read that may long-poll: a copy of all the data that call.in points to */
+	uint8_t bytes[];
 };
 
 static void admit_answer(struct ac_call *call)

@@ -21,8 +21,9 @@
 #include "sharding/region/log_calls.h"
 
 #define REFUSALS_MS  1000u
-#define BUDGET_MAX   1000u /* entries; the budget refills by one each second */
-#define WAITING_MAX  100u  /* the most denials that one queue holds */
+/* most denials that one queue accepts in a burst; this budget refills by one each second */
+#define BUDGET_MAX   1000u
+#define WAITING_MAX  100u /* the most denials that one queue holds */
 #define DONE_MAX     4096u
 #define DETAIL_TEXT  1024u
 #define OUTCOME_TEXT 512u
@@ -405,7 +406,7 @@ static void audit_gather(struct td_auth *auth, uint64_t now_ms)
 	note.n_done = done->count < AC_AUDIT_NOTE_ENTRIES_MAX - note.n_refused
 			      ? done->count
 			      : AC_AUDIT_NOTE_ENTRIES_MAX - note.n_refused;
-	/* Halve the entries until the command fits into one payload. */
+	/* Halve the number of audit entries until the Note command fits into one payload. */
 	while (note.n_done > 1 && troupe__access__note__get_packed_size(&note) > PR_PAYLOAD_MAX) {
 		note.n_done /= 2;
 	}

@@ -33,8 +33,8 @@ static bool auth_take_tokens(struct td_auth *auth, const struct pr_answer *answe
 {
 	const Troupe__Access__Tokens none = TROUPE__ACCESS__TOKENS__INIT;
 	if (answer->code == TROUPE__CODE__CODE_NOT_FOUND) {
-		/* AC_NO_TYPE means that the coordinator runs an old release without tokens. No
-		 * token can be added or revoked then, so the cache is kept. */
+		/* AC_NO_TYPE means that the meta group's leader runs a Troupe version without
+		 * tokens. No token can be added or revoked then, so the cache is kept. */
 		if (!rt_bytes_has_prefix(answer->error, AC_NO_TYPE)) {
 			td_principals_set(auth, &none);
 		}
@@ -42,7 +42,8 @@ static bool auth_take_tokens(struct td_auth *auth, const struct pr_answer *answe
 	}
 	if (answer->code == TROUPE__CODE__CODE_UNAUTHENTICATED ||
 		answer->code == TROUPE__CODE__CODE_FORBIDDEN) {
-		/* This node can no longer learn of revocations, so it drops all tokens. */
+		/* The cluster refuses to send this node the tokens, so it would miss revocations.
+		 * Drop them all. */
 		td_principals_set(auth, &none);
 		auth->tokens.loaded = false;
 		auth_warn(auth, answer);

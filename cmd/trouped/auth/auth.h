@@ -27,7 +27,7 @@ struct ac_registry;
 struct td_auth_options {
 	bool required;    /* if false, a caller without a token may do everything */
 	const char *node; /* this node's name in the audit log; copied */
-	/* Used to look up the names of process managers; may be NULL. */
+	/* the client for calls to the cluster; pass it filled in, but not yet opened */
 	const struct ac_registry *registry;
 	struct td_client client; /* not open yet */
 };
@@ -57,7 +57,8 @@ struct td_caller {
 struct td_auth_state {
 	struct td_caller caller;
 	char token[PR_TOKEN_CHARS]; /* the last token that the connection sent */
-	/* The version of the token cache in which `token` was found to be unknown; otherwise 0. */
+	/* If `token` was not found in the node's cache of the cluster's tokens: the cache's version
+	 * at that time. Otherwise 0. */
 	uint64_t version;
 	/* After a wrong token, the connection may not send a different token before this time. */
 	uint64_t blocked_until_ms;

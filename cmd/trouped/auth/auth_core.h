@@ -65,8 +65,9 @@ struct td_principal {
 	uint64_t use_reported_ms; /* when the token's use was last reported to the cluster */
 
 	_Alignas(RT_CACHELINE) _Atomic bool used;
-	/* Rate limiter state: the time at which the calls so far would have ended at exactly the
-	 * allowed rate. */
+	/* Rate limiter state: each admitted call moves this time ahead by 1/rate seconds, starting
+	 * from now if it lies in the past. A call is rejected if that would put it too far into the
+	 * future. */
 	_Atomic uint64_t due_ns;
 	_Atomic uint32_t calls, readers;
 	_Atomic uint64_t shares[TD_SHARES];
@@ -199,9 +200,9 @@ bool td_authorize_is_public(enum ac_operation_id operation); /* true if it needs
  * payload names. `missing` is as for td_authorize_call. */
 bool td_authorize_all_runs(const struct td_principal *principal, const struct pr_call *in,
 	char missing[AC_PERMISSION_TEXT]);
-/* If a projection's worker opens a session with this Join call, returns a hash of its token's
- * permissions, with the AC_RUNNER_ flags (actors/system/consumer_table.h). Returns 0 for any other
- * Join. */
+/* If the call is a Join with which a projection's worker opens a session, returns a hash of the
+ * principal's permissions, whose low bits are the AC_RUNNER_ flags
+ * (actors/system/consumer_table.h). Returns 0 for any other Join. */
 uint32_t td_authorize_runner(const struct td_principal *principal, const struct pr_call *in);
 /* Returns true if the principal has a permission with this verb, such as `command`, whose patterns
  * match the first `count` of `parts`, such as a type, an id and a name. */
@@ -209,8 +210,8 @@ bool td_principal_covers(const struct td_principal *principal, enum ac_verb verb
 	const struct rt_bytes *parts, uint32_t count);
 
 /* ---- admit_call.c ---- */
-/* Fails the waiting reads of tokens that have expired or were revoked. The caller holds the lock,
- * which is released briefly. */
+/* Fails the read calls that are still waiting, if their tokens have expired or were revoked. The
+ * caller holds the lock, which is released briefly. */
 void td_readers_end(struct td_auth *auth);
 
 /* ---- admit_runs.c ---- */

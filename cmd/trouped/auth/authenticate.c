@@ -155,7 +155,9 @@ uint64_t td_token_waiters_release(struct td_auth *auth, uint64_t now_ms)
 
 /* ---- identifying the caller ---- */
 
-/* Compares in constant time, because a proxy sends many callers' tokens over one connection. */
+/* Returns true if `token` is the last token that the connection sent. Compares in constant time,
+ * because a proxy sends many callers' tokens over one connection, and timing must not reveal one
+ * caller's token to another. */
 static bool authenticate_is_cached(const struct td_auth_state *auth_state, const void *token)
 {
 	const char *text = token;

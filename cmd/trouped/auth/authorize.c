@@ -23,7 +23,7 @@
 #define HELLO_TYPE 2u /* fields of work.proto */
 #define TYPE_NAME  1u
 
-#define SEARCH_SCOPE 1u /* a field of find.proto */
+#define SEARCH_SCOPE 1u /* field number of a search's `scopes` in find.proto */
 
 /* One permission check of a call against a principal. */
 struct check {
@@ -270,8 +270,8 @@ static void *authorize_parse(const struct pr_call *in, const ProtobufCMessageDes
 	return ask;
 }
 
-/* Reads the entity and command that the Ask names, verbatim, as the node does. Returns false if the
- * Ask names no entity. */
+/* Copies the entity and command name from a request about timers (an Ask) to *out, without
+ * normalizing them, just as the node reads them. Returns false if the request names no entity. */
 static bool authorize_read_target(const Troupe__Timers__Ask *ask, struct pr_call *out)
 {
 	const char *slash = ask != NULL ? strchr(ask->entity, '/') : NULL;
@@ -338,9 +338,10 @@ static bool authorize_join(const struct check *check)
 	return met && authorize_verb(check, AC_MAY_FEED);
 }
 
-/* AC_RUNNER_WORKS is set if the token has `work` for all types that the projection follows. Such a
- * token decides those types' commands, so letting it consume their events grants it no new
- * power. */
+/* Describes the token of a worker that joins as a projection: returns a hash of its permissions,
+ * with AC_RUNNER_* flags in the low bits, or 0 for any other call. AC_RUNNER_WORKS is set if the
+ * token has the permission `work` for all types that the projection follows. Such a token decides
+ * those types' commands, so letting it consume their events grants it no new power. */
 uint32_t td_authorize_runner(const struct td_principal *principal, const struct pr_call *in)
 {
 	Troupe__Consumers__Join *join = authorize_parse(in, &troupe__consumers__join__descriptor);
@@ -450,8 +451,8 @@ static bool authorize_view(const struct check *check)
 	return authorize_permission(check, AC_MAY_VIEW, parts, 2);
 }
 
-/* Listing entities needs the permission `events` for every id with the requested prefix. The node
- * rejects an invalid payload. */
+/* Listing entities needs the permission `events` for every id with the requested prefix. If the
+ * payload is invalid, only the type is checked here, and the node rejects the call later. */
 static bool authorize_entities(const struct check *check)
 {
 	struct sh_entities_request request;

@@ -51,7 +51,8 @@ static const struct section sections[] = {
 	{PR_FIELD(tokens), AC_MAY_TOKENS, false, true},
 	{PR_FIELD(processes), AC_MAY_PROCESS, true, false},
 	{PR_FIELD(projections), AC_MAY_PROJECTION, true, false},
-	/* The process managers among the consumers need the permission `process` instead. */
+	/* In this section, a process manager's entry needs the permission `process`, not
+	 * `projection`. */
 	{PR_FIELD(consumers), AC_MAY_PROJECTION, true, false},
 	{PR_FIELD(workerTypes), AC_MAY_EVENTS, true, false},
 	/* the section that `troupe release list` shows */
@@ -97,8 +98,8 @@ static const struct {
 };
 
 /* Returns true if the principal has the permission `verb` for `name`, or for everything if `name`
- * is NULL. Operators have to know which entity, worker or token needs repair, so `cluster` also
- * counts as `events` and `tokens` here. */
+ * is NULL. Operators have to know which entity, worker or token needs repair, so here the
+ * permission `cluster` implies the permissions `events` and `tokens`. */
 static bool redact_may_see(
 	const struct td_principal *principal, enum ac_verb verb, const char *name)
 {
@@ -190,7 +191,8 @@ static void redact_value(struct walk walk, const char *key, json_t *value)
 	}
 }
 
-/* Returns the alert's sentence as the principal may see it. The caller owns the result. */
+/* Returns the alert's text, or only a summary if the principal lacks the permission for the
+ * details. The caller owns the result. */
 static json_t *redact_sentence(const struct td_principal *principal, json_t *alert)
 {
 	const char *kind = cmd_text_of(alert, PR_FIELD(kind)), *summary = kind;

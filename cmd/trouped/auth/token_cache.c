@@ -194,9 +194,10 @@ static bool principal_is_untold(
 		       principal->validity != TD_VALID || principal->auth->thread.stopping);
 }
 
-/* Builds the command that tells the cluster which tokens were used. It includes the tokens whose
- * report would soon be due, so that all busy tokens together cost one event a minute. The command
- * identifies tokens by name, so it omits an invalid token whose name a valid token has taken. */
+/* Builds the command that tells the cluster which tokens were used. It also includes used tokens
+ * that are not yet due to be reported but soon will be, so that all busy tokens together cost one
+ * event a minute. The command identifies tokens by name, so it omits an expired or revoked token if
+ * a valid token has the same name. */
 static void principals_gather_uses(struct td_auth *auth, uint64_t now_ms)
 {
 	Troupe__Access__Use use = TROUPE__ACCESS__USE__INIT;

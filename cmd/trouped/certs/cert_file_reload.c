@@ -12,7 +12,8 @@
 
 #define TRY_STEPS 16u
 
-/* Reads the files. Returns RT_E_AGAIN if they differ from the last check. */
+/* Reads the certificate, key and CA files. Returns RT_E_AGAIN if a certificate is already in use
+ * and the files have changed since the last call. */
 static rt_err cert_files_read(struct td_certs *certs, struct rt_errinfo *info)
 {
 	const struct td_config *config = certs->config;
@@ -77,8 +78,8 @@ static rt_err cert_files_install(struct td_certs *certs, struct rt_tls *trial,
 		return rt_errinfo_set(
 			info, RT_E_INVAL, "other nodes would reject the new certificate: %s", why);
 	}
-	/* A node that joined with a rejected certificate would be a member that no other node
-	 * accepts. */
+	/* Do not join with a certificate that fails the self-test: this node would become a member
+	 * whose connections no other node accepts. */
 	if (!fit && certs->config->join.count > 0 && !sh_node_has_data(certs->config->data)) {
 		return rt_errinfo_set(
 			info, RT_E_INVAL, "other nodes would reject this certificate: %s", why);

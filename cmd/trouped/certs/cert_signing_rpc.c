@@ -56,7 +56,8 @@ static bool cert_rpc_names(const json_t *list, struct rt_hostnames *out)
 	return out->count > 0;
 }
 
-/* Signs a certificate without clientAuth, so that its holder cannot connect to the cluster port. */
+/* Signs the certificate that the call requests. It lacks the key usage clientAuth, so that its
+ * holder cannot connect to the cluster port. */
 static void cert_rpc_sign(const struct td_certs *certs, const char *authority, struct ac_call *call)
 {
 	struct rt_errinfo info = {0};

@@ -33,9 +33,10 @@ void td_certs_status(struct td_certs *certs, struct pr_buffer *fields, struct pr
 /* Gives the module the started node, through which it announces the certificate's CA to the
  * cluster. The module uses the node until td_certs_stop. */
 void td_certs_attach(struct td_certs *certs, struct sh_node *node);
-/* Returns RT_OK if the node has a certificate and the cluster has recorded what it needs about it.
- * Returns RT_E_AGAIN if that is still in progress, RT_E_VERSION if other nodes must be upgraded
- * first, and RT_E_INVAL, with the reason in `info`, if the cluster refused. */
+/* Returns RT_OK if the node has a certificate and, if it has the write role, has announced that
+ * certificate's CA to the cluster. Returns RT_E_AGAIN if that is still in progress, RT_E_VERSION if
+ * other nodes must be upgraded first, and RT_E_INVAL, with the reason in `info`, if the cluster
+ * refused. */
 RT_NODISCARD rt_err td_certs_ready(struct td_certs *certs, struct rt_errinfo *info);
 /* Copies the fingerprint of the CA certificate to `out`. Returns false if the node has no
  * certificate yet. */

@@ -60,7 +60,9 @@ static rt_err cluster_ca_sign(struct td_certs *certs, const char *ca, struct rt_
 	return err;
 }
 
-/* Renewal is also due if the clock was set back or the configured lifetime was shortened. */
+/* Returns true if the node's certificate is due for renewal. That includes a certificate that stays
+ * valid for longer than the configured lifetime, because the clock was set back or that lifetime
+ * was shortened. */
 static bool cluster_ca_is_due(const struct td_certs *certs)
 {
 	uint64_t now_ms = rt_clock_wall_ms();

@@ -412,7 +412,8 @@ static rt_err config_read(
 	return config_check(out, info);
 }
 
-/* Masks tokens in the error, which quotes the bad value, and that may be a misplaced invitation. */
+/* Masks tokens in the error message. The message quotes the invalid value, which may be an
+ * invitation (a join token) that was given to the wrong option. */
 rt_err td_config_read(
 	int argc, const char *const *argv, struct td_config *out, struct rt_errinfo *info)
 {

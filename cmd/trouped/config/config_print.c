@@ -37,7 +37,9 @@ static void config_print_value(const struct td_setting *setting, const void *fie
 	case TD_BYTES:
 	case TD_SECONDS: /* printed without a unit, so that every release can read it */
 	case TD_MILLIS:
-		if (*(const uint64_t *)field < setting->min) { /* not set; the node derives it */
+		/* A value below the minimum means "not set": the node then computes the value
+		 * itself. */
+		if (*(const uint64_t *)field < setting->min) {
 			config_print_text(setting, NULL, to);
 			break;
 		}

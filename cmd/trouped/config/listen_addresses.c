@@ -19,7 +19,8 @@
 #include "runtime/tls/ca.h"
 
 #define HOST_BYTES 64u
-#define DIGITS     (HOST_BYTES - 2u) /* an address without its brackets */
+/* buffer size for an IP address as text, without the brackets of IPv6 */
+#define DIGITS     (HOST_BYTES - 2u)
 
 /* ---- the addresses of this machine ---- */
 

@@ -38,8 +38,8 @@ static uint64_t budget_per_connection(const struct td_config *config)
 	return config->security.encrypts ? RT_BUDGET_TLS_BYTES : RT_BUDGET_CONNECTION_BYTES;
 }
 
-/* The factor 2/3 leaves memory for event streams: the server allows one stream for every two
- * connections, in addition to the connections. */
+/* Returns the limit of HTTP connections. By default they get 2/3 of the memory for HTTP
+ * connections, because the server also allows one event stream for every two connections. */
 uint32_t td_memory_budget_http_connections(const struct td_config *config)
 {
 	if (strcmp(config->http, "none") == 0) {

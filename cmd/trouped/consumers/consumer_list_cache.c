@@ -35,7 +35,8 @@ static void request_free(struct request *request)
 }
 
 /* Returns true if some consumer's state is unknown, because the shard that manages it has not
- * responded. The search cannot match inside a JSON string, where the quotes would be escaped. */
+ * responded. A plain text search of the JSON is safe: it cannot match inside a string value, where
+ * the quotes would be escaped. */
 static bool cache_has_unknown(struct rt_bytes listing)
 {
 	static const char unknown[] = "\"state\":\"unknown\"";

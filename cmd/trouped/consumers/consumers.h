@@ -7,7 +7,7 @@
  *
  * Threads:  call open, stop and free from one thread; the other functions from any.
  * Order:    call stop before the node drains, and free after the node is closed.
- * Blocking: only stop blocks, until the verbs in progress have noticed it.
+ * Blocking: only stop blocks, until the `troupe projection` calls in progress have ended.
  */
 #ifndef CMD_TROUPED_CONSUMERS_CONSUMERS_H
 #define CMD_TROUPED_CONSUMERS_CONSUMERS_H

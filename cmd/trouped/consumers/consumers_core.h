@@ -39,12 +39,14 @@ void td_consumers_call(struct td_consumers *consumers, const char *id, const cha
 /* Lists the projections that run in this node, as `troupe projection list` does. */
 void td_consumers_call_views(
 	struct td_consumers *consumers, uint64_t deadline_ms, struct ac_call *out);
-/* Returns the cached consumers of workers in the form of the status. The caller owns the array. */
+/* Returns the cached list of the consumers that run in workers, as the JSON array that the node's
+ * status shows. The caller owns the array. */
 json_t *td_consumers_of_workers(struct td_consumers *consumers);
 
 /* ---- status_json.c; the caller owns each result ---- */
-/* Converts the JSON of a Listing to the form of the status. If `stale`, the listing is too old to
- * trust, and states and lags are reported as unknown. */
+/* Converts the JSON of a Listing, the consumer service's list of consumers, to the form that the
+ * node's status uses. If `stale`, the listing is too old to trust, and states and lags are reported
+ * as unknown. */
 json_t *td_consumers_read(struct rt_bytes listing, uint64_t fed_by, bool stale);
 /* Appends to `list` the process managers, views and read models that `status` shows as running in
  * the node. */

@@ -18,8 +18,10 @@
 
 static const struct verb {
 	const char *name;
-	const char *command; /* the command to send to $consumers; NULL if there is none */
-	bool replies;        /* respond with the worker's reply instead of the status */
+	/* the command to send to the consumer service ($consumers); NULL if there is none */
+	const char *command;
+	/* respond with the worker's reply instead of the projection's status */
+	bool replies;
 } verbs[] = {{"status", NULL, false}, {"pause", "Pause", false}, {"resume", "Resume", false},
 	{"skip", "Skip", false}, {"remove", "Remove", false}, {"rebuild", "Order", false},
 	{"abort", "Order", false}, {"parked", "Order", true}, {"redrive", "Order", true},
@@ -192,7 +194,8 @@ enum td_served td_consumers_serve(void *arg, struct ac_call *call, bool late)
 {
 	struct td_consumers *consumers = arg;
 	enum td_served served = TD_SERVED;
-	/* Parses the name exactly as the authorization did. */
+	/* Parse the projection's name exactly as the permission check did, so that both see the
+	 * same name. */
 	json_t *args = json_loadb((const char *)call->in.payload.data, call->in.payload.size,
 		JSON_REJECT_DUPLICATES, NULL);
 	const char *name = json_string_value(json_object_get(args, "projection"));

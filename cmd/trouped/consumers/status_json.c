@@ -96,7 +96,8 @@ static void listing_follows(json_t *one, const char *const *types, const char *t
 	listing_set(one, PR_FIELD(tag), json_string(tag != NULL ? tag : ""));
 }
 
-/* Adds what the registry knows of a consumer in the node. */
+/* Adds to the JSON object `one`, which describes a consumer that runs in this node, the aggregate
+ * types and the tag that the consumer follows, and a projection's version. */
 static void listing_describe(const struct ac_registry *registry, json_t *one)
 {
 	const char *name = cmd_text_of(one, PR_FIELD(name));

@@ -51,8 +51,10 @@ struct td_destination {
 	uint64_t bytes;   /* memory of this destination's tasks */
 	uint32_t counted; /* a scratch counter for loops over tasks, which must reset it to 0 */
 	struct td_path root;
-	bool healthy;     /* the last completed request got a healthy response */
-	uint32_t blocked; /* tasks that wait for one of the node's connections or lookup threads */
+	bool healthy; /* the last completed request got a healthy response */
+	/* Number of tasks that wait because the node has no free connection or DNS lookup
+	 * thread. */
+	uint32_t blocked;
 	uint64_t not_before_ms; /* earliest next attempt, after an attempt could not start */
 	uint64_t stall_check_ms;
 	uv_timer_t timer;
@@ -75,7 +77,8 @@ struct td_destinations {
 	TAILQ_HEAD(td_destination_list, td_destination) list;
 	struct td_paths paths;
 	uint32_t in_flight;
-	uint64_t bytes, probe_bytes; /* memory of all tasks, and of circuit breakers' probes */
+	/* memory of all tasks, and of those among them that probe an open circuit breaker */
+	uint64_t bytes, probe_bytes;
 };
 
 void td_destinations_init(struct td_destinations *all);

@@ -25,7 +25,7 @@ struct td_target {
 	char name[TD_HOST_TEXT]; /* empty if the target is an IP address */
 	struct td_ip ip;
 	uint32_t bits; /* a network's prefix length; TD_IP_BITS for a single address */
-	uint32_t port; /* a pattern may also have TD_PORT_WEB or TD_PORT_ANY */
+	uint32_t port; /* in a pattern, may also be TD_PORT_WEB (80 or 443) or TD_PORT_ANY */
 };
 
 /* Parses a target or a pattern. Returns NULL on success, or else a description of the problem that

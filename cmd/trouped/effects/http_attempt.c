@@ -158,8 +158,8 @@ static bool attempt_may_look_up(const struct td_attempt *attempt)
 	       rt_descriptors_available(LOOKUP_DESCRIPTORS);
 }
 
-/* Runs for any host, even an IP address, that is not in libcurl's DNS cache. Returns 0 to
- * proceed. */
+/* libcurl calls this before it resolves a host that is not in its DNS cache, even an IP address.
+ * Returns 0 to let the lookup proceed. */
 static int attempt_begin_lookup(void *resolver, void *reserved, void *arg)
 {
 	struct td_attempt *attempt = arg;
@@ -201,8 +201,8 @@ static curl_socket_t attempt_open_socket(
 	hop->dialled = true;
 	int fd = rt_descriptors_socket(address->family, address->socktype, address->protocol);
 	hop->starved = hop->starved || (fd < 0 && (errno == EMFILE || errno == ENFILE));
-	/* libcurl would wait half of its near-infinite timeout (NEVER_MS) for each address of the
-	 * name, so set a real connect timeout. */
+	/* libcurl gives each IP address of a host name half of its own timeout, which is nearly
+	 * infinite (NEVER_MS). So limit the connect to half of the attempt's remaining time. */
 	if (fd >= 0 && hop->target.name[0] != '\0') {
 		td_transfer_limit_connect(fd, uv_timer_get_due_in(&attempt->timeout) / 2);
 	}
@@ -401,7 +401,8 @@ static void attempt_judge_status(struct td_attempt *attempt, uint32_t status)
 	if (status == 429 || (status >= 502 && status <= 504)) {
 		result->outcome = TD_OUTCOME_UNHEALTHY;
 	}
-	/* The leader decides whether a 409 is retried, because it knows the earlier attempts. */
+	/* Keep Retry-After for a 409 too: the shard's leader, which knows the earlier attempts,
+	 * decides whether to retry it. */
 	if ((again || status == 409) && after_s > 0) {
 		result->retry_after_ms =
 			(uint64_t)(after_s < RETRY_AFTER_MAX ? after_s : RETRY_AFTER_MAX) * 1000;

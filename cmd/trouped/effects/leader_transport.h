@@ -31,8 +31,8 @@ struct td_transport {
 	void (*free)(struct td_transport *transport);
 };
 
-/* Creates a transport that submits calls directly to the node in this process, bypassing its
- * servers. A submitted call may complete on any thread. */
+/* Creates a transport that submits calls directly to the node in this process, bypassing the RPC
+ * and HTTP servers. A submitted call may complete on any thread. */
 struct td_transport *td_transport_local(
 	uv_loop_t *loop, void (*submit)(void *arg, struct ac_call *call), void *arg);
 /* Creates a transport that connects to any one of the nodes at the comma-separated `urls`, with the

@@ -1,5 +1,5 @@
-/* lease_poll.c - the Take and Report calls to each shard's leader, with backoff, and the number of
- * tasks to ask for. */
+/* lease_poll.c - leases effects from each shard's leader (the call Take) and reports their results
+ * (Report), with backoff. Also decides how many effects to ask for. */
 #include "cmd/trouped/effects/lease_poll.h"
 
 #include <stdlib.h>
@@ -40,7 +40,8 @@ struct held {
 	struct td_task task;
 	TAILQ_ENTRY(held) list;
 	struct td_polled_shard *shard;
-	bool reported; /* the Report call in flight has this task, with its current lease ticket */
+	/* The task is part of the Report call in flight, under the ticket of its current lease. */
+	bool reported;
 };
 
 /* The retry state of a shard's Take or Report call. */
@@ -92,9 +93,9 @@ static void lease_poll_add_shards(struct td_lease_poll *poller, uint32_t count)
 
 /* ---- tasks ---- */
 
-/* Returns true if the leased effects use less than this many quarters of their memory. Polling
- * stops at three quarters and accepting at four, because polls in flight may still bring
- * effects. */
+/* Returns true if the leased effects use less than `quarters`/4 of their memory budget. Polling for
+ * more stops at 3/4, but effects are accepted until the budget is full, because polls in flight may
+ * still bring some. */
 static bool lease_poll_has_space(const struct td_lease_poll *poller, uint32_t quarters)
 {
 	return poller->destinations.bytes < TD_EFFECTS_BYTES / 4 * quarters;
@@ -288,7 +289,8 @@ static void lease_poll_send(struct td_polled_shard *shard, const ProtobufCMessag
 	rt_bytes_free(leader_call.call.payload);
 }
 
-/* Records the error, and logs it for the first failing shard only. */
+/* Records the error of a call to a shard's leader that keeps failing. Logs it only if no other such
+ * call is failing already. */
 static void lease_poll_complain(struct td_lease_poll *poller, const struct pr_answer *answer)
 {
 	struct td_effect_stats *stats = poller->destinations.stats;

@@ -49,8 +49,9 @@ bool td_shares_probes_wait(const struct td_destinations *all)
 	return all->probe_bytes >= PROBE_BYTES;
 }
 
-/* Returns true if the node should lease no effect for this URL prefix now. With an open circuit
- * breaker it leases one effect as the probe, from early_ms before the backoff ends. */
+/* Returns true if the node should lease no effect for this URL prefix now. While the prefix's
+ * circuit breaker is open, the node leases only one effect, as the probe request. It may lease that
+ * effect early_ms before the backoff ends. */
 static bool shares_path_refuses(
 	const struct td_destinations *all, const struct td_path *path, uint64_t early_ms)
 {

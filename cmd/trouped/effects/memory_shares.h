@@ -18,9 +18,11 @@
 struct td_skips {
 	Troupe__Timers__Skip *items, **pointers;
 	size_t count, cap;
-	size_t bytes, fields; /* upper bounds for the request's size and field count so far */
-	/* The longest that the poll should wait before this list is recomputed; UINT32_MAX if the
-	 * list is empty. */
+	/* upper bounds for the encoded size and the number of protobuf fields of the Take call,
+	 * with the items so far */
+	size_t bytes, fields;
+	/* How long the long poll for effects (Take) may wait before this list must be recomputed;
+	 * UINT32_MAX if the list is empty. */
 	uint32_t valid_ms;
 };
 

@@ -62,8 +62,9 @@ static bool lint_has_placeholder(const char *value)
 	return lint_has_any(value, openings);
 }
 
-/* Detects a trailing comment. A separator, as in "a=1; b=2", has no space before it and an =
- * after. */
+/* Returns true if a secret header's value seems to end in a comment that was pasted with it. A
+ * semicolon that separates parameters, as in "a=1; b=2", does not count: it has no space before it,
+ * and an = after it. */
 static bool lint_has_comment(const char *header, const char *value)
 {
 	static const char *const marks[] = {" ;", "\t;", "# ", " //", "\t//", " /*", " -- ", NULL};

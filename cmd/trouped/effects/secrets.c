@@ -365,8 +365,9 @@ void td_secrets_file_refresh(struct td_secrets_file *file)
 
 /* ---- the secrets of one destination ---- */
 
-/* Warns if a request goes to a host that has secrets, but only for ports 80 and 443. With an
- * allowlist entry such as HOST:*, a forgotten port cannot be detected until a request is made. */
+/* Warns if a request goes to another port of a host whose secrets apply only to ports 80 and 443.
+ * With an allowlist entry such as HOST:*, a port that was forgotten in the secrets file cannot be
+ * detected until a request is made. */
 static void secrets_warn_of_other_port(struct td_secrets_file *file, const struct td_target *target)
 {
 	for (struct td_secrets *at = file->first; at != NULL; at = at->next) {
@@ -387,8 +388,8 @@ static void secrets_warn_of_other_port(struct td_secrets_file *file, const struc
 struct td_secrets *td_secrets_acquire(struct td_secrets_file *file, const struct td_target *target)
 {
 	struct td_secrets *secrets = file->first;
-	/* The address must match exactly: its NAT64 or 6to4 form is routed through other
-	 * machines. */
+	/* The IP address must match exactly. Its NAT64 or 6to4 form gets no secrets, because a
+	 * request to that form passes through other machines. */
 	while (secrets != NULL &&
 		!(td_target_covers(&secrets->to, target) &&
 			memcmp(&secrets->to.ip, &target->ip, sizeof(target->ip)) == 0)) {
@@ -437,7 +438,9 @@ static size_t secrets_match_char(const char *text, size_t size, unsigned char wa
 	return (unsigned char)text[0] == wanted;
 }
 
-/* Like secrets_match_char, for a whole word. With `cut`, the text may end inside the word. */
+/* Returns how many bytes at the start of `text` encode `word`, each character plain or escaped; 0
+ * if there is no match. `cut` says that the text was truncated, so a match may end inside the
+ * word. */
 static size_t secrets_match(const char *text, size_t size, struct rt_bytes word, bool cut)
 {
 	size_t at = 0, matched = 0;
@@ -463,7 +466,8 @@ static bool secrets_mask_word(struct rt_bytes word, char *text, size_t size, boo
 	return found;
 }
 
-/* Also masks each word: a receiver may echo a token without its scheme, or a single cookie. */
+/* Masks a secret's value in `text`, and also its individual words: the receiver of an effect may
+ * echo a token without its scheme (such as "Bearer"), or one cookie of several. */
 static bool secrets_mask_value(const char *value, char *text, size_t size, bool cut)
 {
 	bool found = secrets_mask_word(rt_bytes_str(value), text, size, cut);

@@ -12,8 +12,10 @@
 
 #define PREFIXES_MAX 5u
 #define IDLE_MAX     4096u
-#define UNUSED_MS    900000u /* longer than the backoff between two attempts of an effect */
-#define HEALTHY_MS   60000u  /* how long a response keeps the prefixes of its URL healthy */
+/* An open circuit breaker is closed if its URL has no requests this long after a probe was due.
+ * This is longer than the backoff between two attempts of an effect. */
+#define UNUSED_MS    900000u
+#define HEALTHY_MS   60000u /* how long a response keeps the prefixes of its URL healthy */
 
 /* ---- the tree ---- */
 
@@ -64,7 +66,8 @@ static void path_leave_idle(struct td_path *path)
 	}
 }
 
-/* Adds the path to an idle list if it has neither tasks nor children. */
+/* Adds a node of the tree of URL prefixes to one of the two lists of idle nodes (`failing` or
+ * `healthy`), if the node has neither tasks nor children. */
 static void path_note_idle(struct td_paths *paths, struct td_path *path)
 {
 	if (path->parent != NULL && path->tasks == 0 && LIST_EMPTY(&path->children)) {

@@ -62,7 +62,9 @@ struct td_path {
 	bool stalled;       /* requests to this path hang; set by td_path_stall */
 	uint32_t tasks;     /* tasks that wait or are in flight, at this path and below */
 	uint32_t in_flight; /* requests in flight at this path and below */
-	uint32_t open;      /* at the root: the number of open breakers in the tree */
+	/* only in the root of a tree of URL paths: the number of open circuit breakers in that
+	 * tree */
+	uint32_t open;
 	/* Time and latency of the last healthy response; 0 if there was none. */
 	uint64_t response_ms, latency_ms;
 	uint64_t progress_ms; /* since this time, requests have been in flight without a response */
@@ -91,19 +93,20 @@ struct td_idle_paths {
 
 /* The path trees of all destinations. */
 struct td_paths {
-	LIST_HEAD(, td_path) restricted; /* the paths that are stalled or have an open breaker */
+	/* the URL paths at which requests hang, or whose circuit breaker is open */
+	LIST_HEAD(, td_path) restricted;
 	LIST_HEAD(, td_path) buckets[TD_PATHS_BUCKETS];
 	struct td_idle_paths healthy, failing;
 };
 
 void td_paths_init(struct td_paths *paths);
-/* Initializes a root in the caller's memory. td_path_root_done frees its tree, which must have no
- * tasks. */
+/* Initializes, in the caller's memory, the root of one destination's tree of URL paths.
+ * td_path_root_done frees the tree, in which no effect may be waiting or in flight. */
 void td_path_root_init(struct td_path *root);
 void td_path_root_done(struct td_paths *paths, struct td_path *root);
 struct td_path *td_path_root_of(struct td_path *path);
 
-/* Returns the longest known path that covers `text`, a URL's path and query. */
+/* Returns the tree node of the longest known prefix of `text`, which is a URL's path and query. */
 struct td_path *td_path_find(struct td_paths *paths, struct td_path *root, struct rt_bytes text);
 /* Returns the tree node for exactly `text`, the URL path and query of a new task, and creates the
  * node if needed. first_attempt is true if the effect has not failed before. */

@@ -111,7 +111,8 @@ static char *http_auth_other_cookies(struct td_request *request, const char *res
 	return size == 0 ? NULL : others + 2;
 }
 
-/* Joins header lines that differ (RFC 9110, 5.3), and leaves out lines that contain a token. */
+/* If the header occurs several times with different values, they are joined (RFC 9110, 5.3). Values
+ * that contain a token are left out. */
 const char *td_http_auth_redacted_header(struct td_request *request, const char *name)
 {
 	bool cookie = strcasecmp(name, "Cookie") == 0, differ = false;

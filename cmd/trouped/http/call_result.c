@@ -101,7 +101,8 @@ void td_answer_reused(struct td_request *request)
 	troupe_http_respond_text(&request->http, 422, NULL, text, sizeof(text) - 1);
 }
 
-/* The command id is derived from the Idempotency-Key, so a reused id means a reused key. */
+/* Returns true if `error` means that the request's Idempotency-Key was used before for another
+ * request. The node reports a reused command id, which is derived from that key. */
 static bool is_reused(const struct td_request *request, const char *error)
 {
 	return request->preconditions.keyed &&

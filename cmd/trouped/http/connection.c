@@ -151,8 +151,8 @@ void td_http_conn_send(struct td_http_conn *conn, const struct rt_bytes *parts, 
 		at = rt_bytes_put(at, parts[i]);
 	}
 	(void)http_conn_flush(conn);
-	/* Close stalled connections while too much output is buffered. A single response over the
-	 * limit raises the limit, so it evicts no others. */
+	/* While too much output is buffered, close connections whose clients have stopped reading.
+	 * A response that alone exceeds the limit raises it, so it evicts no other connection. */
 	size_t most = size > TD_HELD_MAX ? size + TD_HELD_MAX : TD_HELD_MAX;
 	while (!TAILQ_EMPTY(&loop->stalled) && td_net_loop_holds_too_much(loop, most)) {
 		td_net_conn_close(TAILQ_FIRST(&loop->stalled));
@@ -272,9 +272,10 @@ static bool http_conn_wants_input(const struct td_http_conn *conn)
 	return (parses && !conn->base.unauth.queued) || conn->state == TD_CONN_LINGERING;
 }
 
-/* Keeps polling for input even while none is wanted, until some arrives. Usually none does, which
- * saves four system calls for each request. After that, polls for urgent data, only because libuv
- * does not report a reset to a handle that polls for nothing. */
+/* Chooses the socket events to poll for. Keeps polling for input even while none is wanted, until
+ * some arrives; usually none does, which saves four system calls for each request. Once unwanted
+ * input waits, polls for TCP urgent data instead, only because libuv does not report a connection
+ * reset to a handle that polls for nothing. */
 static void http_conn_watch(struct td_http_conn *conn, bool input_waits)
 {
 	bool reads = http_conn_wants_input(conn);
@@ -282,8 +283,9 @@ static void http_conn_watch(struct td_http_conn *conn, bool input_waits)
 	td_net_conn_watch(&conn->base, reads, stays ? UV_READABLE : UV_PRIORITIZED);
 }
 
-/* Returns true if the only shard thread has at least as many connections as the accept loop.
- * Further connections then stay on the accept loop, or that thread would become the bottleneck. */
+/* Returns true if there is only one shard thread, and it has at least as many connections as the
+ * accept loop. Further connections then stay on the accept loop, so that the shard thread does not
+ * become the bottleneck. */
 static bool http_conn_shard_is_busier(const struct td_http_conn *conn)
 {
 	const struct td_net *net = &conn->server->net;
@@ -297,7 +299,8 @@ static bool http_conn_should_move(const struct td_http_conn *conn)
 		       td_net_conn_may_move(&conn->base) && !http_conn_shard_is_busier(conn));
 }
 
-/* Processes the pipelined input, and then polls or moves the connection. */
+/* Processes the pipelined input. Then moves the connection to another event loop if it should move,
+ * and otherwise polls its socket. */
 static void http_conn_advance(struct td_http_conn *conn)
 {
 	struct pr_buffer *in = &conn->in;

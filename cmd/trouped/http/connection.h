@@ -55,8 +55,8 @@ enum td_http_conn_state {
 };
 
 struct td_http_conn {
-	/* base.slot is TD_SLOT_NONE while the request counts against the limit on event streams and
-	 * long polls instead of the connection limit. */
+	/* An event stream or a long poll counts against a limit of its own, instead of the
+	 * connection limit. base.slot is TD_SLOT_NONE during such a request. */
 	struct td_net_conn base;
 	struct td_http_server *server;
 	struct td_request *request; /* NULL between requests */
@@ -108,8 +108,9 @@ void td_http_conn_sent(struct td_http_conn *conn);
  * second ago and did not wait. The response is then delayed and sent by a later td_response_send,
  * so that the client costs the others little. */
 bool td_http_conn_throttle(struct td_http_conn *conn);
-/* Call it last, after a call has completed. Processes the pipelined input, and then polls or moves
- * the connection. Frees a connection that is closed and has no request. */
+/* Call it after a call to the node has completed, as the last use of `conn`. Processes pipelined
+ * requests, and then polls the socket or moves the connection to another thread. Frees a connection
+ * that is closed and has no request. */
 void td_http_conn_continue(struct td_http_conn *conn);
 /* Shortens the timeouts of all connections of the accept loop, for shutting down. Call it through
  * td_net_run. */

@@ -39,8 +39,8 @@ void td_cors_begin(struct td_request *request)
 					td_fields_find(head->headers, "Sec-Purpose") != NULL);
 		return;
 	}
-	/* Behind a proxy that rewrites Host, only Sec-Fetch-Site shows that a page is the
-	 * node's. */
+	/* Behind a proxy that rewrites Host, Origin differs from Host, so only Sec-Fetch-Site shows
+	 * that the request comes from one of the node's own pages. */
 	bool own = td_origins_same(origin, head->known[TD_HEADER_HOST]) ||
 		   (cors_reads(head) && cors_header_is(head, TD_HEADER_FETCH_SITE, "same-origin"));
 	cors->allowed = td_origins_find(&request->server->options.origins, origin);

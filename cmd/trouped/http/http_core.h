@@ -55,7 +55,7 @@ struct td_http_server {
 	struct td_http_metrics metrics;
 	struct td_idempotency_cache *idempotency;
 
-	/* Written by the accept loop. */
+	/* Only the thread that accepts connections (the accept loop) writes the next fields. */
 	bool closing; /* set only when no connection is on a shard thread any more */
 	uint32_t uploads;
 	uv_check_t after_poll;

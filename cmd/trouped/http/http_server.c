@@ -79,8 +79,8 @@ static bool http_server_forward(const struct td_client *client, struct ac_call *
 			in->kind != TROUPE__KIND__KIND_FEED)) {
 		return false;
 	}
-	/* Calls about consumers and runs are not forwarded: a consumer's session would get this
-	 * node's token, which may read more than the caller's. */
+	/* Calls about consumers and runs are not forwarded: the consumer's session would be opened
+	 * with this node's token, which may be allowed to read more than the caller's token. */
 	if ((ac_call_server(call) == AC_BY_CONSUMERS && call->operation != AC_OP_CONSUMERS_LIST) ||
 		ac_call_server(call) == AC_BY_RUNS) {
 		ac_call_fail(call, TROUPE__CODE__CODE_NOT_FOUND,

@@ -52,8 +52,8 @@ struct td_http_server_options {
 	/* Returns true if the views have caught up; /health/ready calls it with views.arg. NULL if
 	 * the node runs no views. */
 	bool (*caught_up)(void *arg);
-	/* Forwards reads to other nodes if `node` is NULL. Pass it filled in, but not yet
-	 * opened. */
+	/* The client that forwards reads to other nodes if `node` is NULL. Set its fields, but do
+	 * not open it. */
 	struct td_client client;
 	/* The routes that accept file uploads, as a NULL-terminated list. May be NULL. */
 	const struct td_upload_route *const *uploads;

@@ -100,8 +100,8 @@ void td_http_metrics_count_call(struct td_request *request)
 	request->called_ns = 0;
 }
 
-/* Uses the loop's cached time, unless the request began in this same callback: its latency would
- * then be 0, so the clock is read. */
+/* Counts a response and its latency. The end time is the event loop's cached time, unless the
+ * request began in this same callback: the latency would then be 0, so the clock is read. */
 void td_http_metrics_count_response(struct td_request *request, int status)
 {
 	struct td_http_server *server = request->server;

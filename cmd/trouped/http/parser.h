@@ -21,7 +21,8 @@
 #include "runtime/base/arena.h"
 #include "runtime/base/bytes.h"
 
-/* The limit on the headers' bytes, not counting the values of headers that hold positions. */
+/* The limit on the headers' bytes, not counting the values of headers that hold feed positions,
+ * such as X-Position. */
 #define TD_HEADER_MAX     8192u
 /* The limit on the request line and all headers, large enough for positions of 1,024 shards. */
 #define TD_HEAD_MAX       32768u

@@ -9,7 +9,8 @@
 
 /* ---- writing ---- */
 
-/* Returns true if the byte needs no %XX escape. A colon needs one, since it starts the number. */
+/* Returns true if the byte needs no %XX escape. A colon needs one, since it separates the id from
+ * the sequence number in TYPE|ID:SEQ. */
 static bool xposition_is_plain(uint8_t byte)
 {
 	return byte > ' ' && byte < 0x7f && strchr("%,:\"\\", byte) == NULL;

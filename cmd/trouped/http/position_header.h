@@ -21,7 +21,8 @@
 #include "sharding/shard.h"
 
 struct td_position {
-	uint64_t offsets[SH_SHARDS_MAX]; /* The highest offset named so far in each shard. */
+	/* For each shard, the highest offset in the header's items parsed so far. */
+	uint64_t offsets[SH_SHARDS_MAX];
 	/* For each offset, its history mark, which tells logs apart that have diverged after a
 	 * restore (proto/position.h); 0 if not given. */
 	uint32_t marks[SH_SHARDS_MAX];
@@ -29,7 +30,8 @@ struct td_position {
 	/* How many of the header's items parsed so far were whole feed positions. Their number is
 	 * limited, because each costs a pass over all shards. */
 	uint32_t tokens;
-	/* The event to look up after TD_POSITION_EVENT. */
+	/* The event whose offset the caller must look up when td_position_next returns
+	 * TD_POSITION_EVENT. */
 	struct rt_bytes type, id;
 	uint64_t seq;
 	char name[PR_TYPE_MAX + PR_ID_MAX + 2]; /* The storage of `type` and `id`. */

@@ -74,7 +74,8 @@ static void lookup_end(struct td_request *request, struct rt_bytes *out)
 	*out = rt_bytes_of(rt_arena_copy(&request->arena, token, strlen(token)), strlen(token));
 }
 
-/* Resolves the header's next item. The result has the same meaning as that of td_lookup. */
+/* Resolves the header's next item. Returns true if it has started a lookup or rejected the header.
+ * Returns false, with the resulting position in *out, once all items are resolved. */
 static bool lookup_go_on(struct td_request *request, const char *header, struct rt_bytes *out)
 {
 	switch (td_position_next(request->positions.looking)) {
@@ -118,7 +119,8 @@ bool td_lookup(struct td_request *request)
 	const struct td_builtin_route *builtin = request->match.route->builtin;
 	if (builtin != NULL && builtin->open &&
 		!td_http_auth_may(request, TROUPE__KIND__KIND_TYPES, "", "", "")) {
-		/* No lookups for unauthenticated callers. */
+		/* This route needs no token, so do not look up events for an unauthenticated
+		 * caller. */
 		return false;
 	}
 	return lookup_begin(request, "X-Position", &request->positions.must_see) ||

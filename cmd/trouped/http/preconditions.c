@@ -14,7 +14,8 @@
 /* No entity reaches this sequence number, so a command that expects it gets a conflict that reports
  * the actual number. */
 #define NEVER    (UINT64_C(1) << 62)
-/* The most Idempotency-Keys that are remembered: 1 MiB, of which only used pages are touched. */
+/* The most Idempotency-Keys that are remembered. Their table takes 1 MiB, of which only the memory
+ * pages in use become resident. */
 #define KEYS_MAX 65536u
 
 /* ---- the command id ---- */

@@ -26,7 +26,7 @@ struct td_preconditions {
 	uint32_t count;
 	uint64_t versions[TD_VERSIONS_MAX];
 	bool asked;    /* the request's first command has been sent */
-	uint32_t done; /* the request's commands that were accepted */
+	uint32_t done; /* how many of the request's commands were accepted */
 	/* How many of the accepted commands were duplicates of earlier commands. */
 	uint32_t repeated;
 };
@@ -37,8 +37,8 @@ void td_preconditions_read(struct td_request *request, const char *method, const
 /* Returns true, and responds with 400, if the request has If-Match or If-None-Match but the route
  * writes nothing that has a sequence number. */
 bool td_preconditions_reject_unsupported(struct td_request *request);
-/* Returns the `expected` field for the request's first command: the required sequence number plus
- * 1, or 0 if any is allowed. */
+/* Returns the `expected` field for the request's first command, from its conditional headers: the
+ * sequence number that the entity must be at, plus 1, or 0 if any sequence number is allowed. */
 uint64_t td_preconditions_expected(const struct td_preconditions *preconditions);
 /* Call it when the first command failed because the entity is at sequence number `seq`. Returns
  * true if If-Match allows that number too; *expected is then the value to retry with. */
@@ -53,7 +53,8 @@ struct td_idempotency_cache *td_idempotency_new(void);
 void td_idempotency_free(struct td_idempotency_cache *keys);
 /* Remembers the request's content under its token and key. */
 void td_idempotency_put(const struct td_request *request);
-/* Returns true if the request's token and key are remembered with other content. */
+/* Returns true if the cache shows that the request's token has used the same Idempotency-Key for a
+ * request with different content. */
 bool td_idempotency_differs(const struct td_request *request);
 
 #endif

@@ -41,13 +41,15 @@ static bool check_parameter(struct td_request *request, const char *name, const 
 			"expected UTF-8, with reserved characters percent-encoded as %XX");
 		return false;
 	}
-	/* Parameters are part of the content that a retry must repeat. */
+	/* Hash the parameter into the request's fingerprint, so that a request with other
+	 * parameters does not count as a retry. */
 	request->content = rt_hash_mix(request->content ^ rt_hash(read, strlen(read)) ^
 				       (value == NULL ? 0 : rt_hash(value, strlen(value)) << 1));
 	return read[0] == '\0' || ac_exchange_declares(&request->http, read);
 }
 
-/* Returns malformed text unchanged; the error is reported where the parameter is read. */
+/* Percent-decodes a query parameter's name or value. Returns malformed text unchanged; the error is
+ * reported where the parameter is read. */
 static const char *parameters_decode(struct td_request *request, const char *text)
 {
 	const char *decoded = td_decode(&request->arena, text, strlen(text), true);
@@ -80,7 +82,8 @@ void td_parameters_check(struct td_request *request)
 	const struct td_field *first = request->head.parameters;
 	if (first == NULL || (builtin != NULL && (builtin->handle == td_http_metrics_serve ||
 							 builtin->handle == td_openapi_show))) {
-		return; /* These two routes read no parameters, and scrapers add their own. */
+		/* /metrics and /openapi.json read no parameters, and scrapers add their own. */
+		return;
 	}
 	for (const struct td_field *at = first;
 		at != NULL && (builtin == NULL || !builtin->any_parameters); at = at->next) {

@@ -272,8 +272,8 @@ static void begin_steps(struct td_request *request)
 	}
 }
 
-/* After a conflict, resends the first command if If-Match also allows the actual sequence
- * number. */
+/* Resends the HTTP request's first command after a CONFLICT, if the If-Match header also allows the
+ * entity's actual sequence number. Returns true if it was resent. */
 static bool request_retry_if_match(struct td_request *request)
 {
 	struct ac_call *made = &request->call;

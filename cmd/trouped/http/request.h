@@ -70,7 +70,8 @@ struct td_body {
  * if its header is absent. */
 struct td_request_positions {
 	struct rt_bytes must_see, depends_on;
-	struct td_position *looking; /* The header being resolved, or NULL. */
+	/* the one of the two headers that is being resolved, or NULL */
+	struct td_position *looking;
 	/* The caller lacks the permission to learn whether the event being looked up exists, so the
 	 * lookup neither waits for it nor reports it as missing. */
 	bool blind;
@@ -92,7 +93,8 @@ struct td_request {
 	struct td_http_server *server;
 	struct td_http_conn *conn;
 	enum td_request_state state;
-	/* The request is routed, and waits for its connection to move to the accept loop. */
+	/* The request's route is known, and the request waits for its connection to move from a
+	 * shard thread to the accept loop's thread. */
 	bool moves;
 	/* The request waits for events, and counts against the limit on event streams. */
 	bool waits;
@@ -143,7 +145,7 @@ struct td_request {
 	bool is_head;   /* a HEAD request: the response has no body */
 	/* The stream sends a "caught-up" event when it reaches the feed's end. */
 	bool announces;
-	bool deletions; /* the feed has an event for each deleted entity */
+	bool deletions; /* the event stream includes a notice for each deleted entity */
 	/* The position at which a stream starts; NULL for the feed's end. */
 	const char *from;
 	/* The state of a server-sent event stream, or NULL for an ordinary response. */

@@ -229,7 +229,7 @@ static bool find_route(struct td_request *request, const char *method, const cha
 {
 	struct td_route_match *match = &request->match;
 	if (method[0] == 'O' && strcmp(method, "OPTIONS") == 0 && td_health_is_path(path)) {
-		method = "GET"; /* HAProxy's default for a health check */
+		method = "GET"; /* HAProxy sends its health checks as OPTIONS by default. */
 	}
 	td_router_find(request->server->router, NULL, method, path, &request->arena, match);
 	if (hides_an_aggregate(request, match->route)) {
@@ -325,7 +325,7 @@ void td_request_admit(struct td_request *request)
 	}
 }
 
-/* Returns true if a shard thread may serve the request; see http_core.h. */
+/* Returns true if the request is cheap enough for a shard thread to serve; see http_core.h. */
 static bool request_is_light(const struct td_request *request)
 {
 	const struct td_route *route = request->match.route;

@@ -20,7 +20,8 @@ enum td_group {
  * selects all. Returns RT_E_INVAL for an unknown name, and `info` then lists the valid ones. */
 RT_NODISCARD rt_err td_groups_read(
 	const char *const *words, uint32_t *out, struct rt_errinfo *info);
-/* Appends the names of the groups as a JSON array. */
+/* Appends the names of the route groups in `groups`, a set of enum td_group bits, as a JSON
+ * array. */
 void td_groups_print(uint32_t groups, struct pr_buffer *out);
 /* If the route belongs to a built-in example, returns that example's state: whether it still has
  * its type names, or a worker has reserved or taken them over. Otherwise returns

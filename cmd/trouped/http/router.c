@@ -15,7 +15,8 @@
 struct td_router {
 	struct td_route routes[ROUTES_MAX];
 	uint32_t count;
-	char *words[ROUTES_MAX]; /* copies of the paths, which `segments` point into */
+	/* copies of the routes' paths; each route's `segments` point into them */
+	char *words[ROUTES_MAX];
 };
 
 struct td_router *td_router_new(void)

@@ -222,7 +222,8 @@ int td_upload_keep(struct td_upload_part *part)
 
 /* ---- serving ---- */
 
-/* A deferred response reuses the request's call: out.seq carries the HTTP status. */
+/* A deferred response is stored in the HTTP request's struct ac_call, whose field out.seq is reused
+ * for the HTTP status. */
 struct td_upload_later {
 	struct ac_call call;
 };

@@ -137,8 +137,9 @@ void td_counters_add_route(struct td_counters *counters, const char *method, con
 
 /* ---- counting ---- */
 
-/* Returns the index of the type's first cell, or 0 if the type is unknown. The index is stable,
- * because a type keeps its index in ac_registry_known_at. */
+/* Returns the index of the first of the aggregate type's counters, which has one for each kind of
+ * call, or 0 if the type is unknown. The index is stable, because a type keeps its index in
+ * ac_registry_known_at. */
 static size_t counters_find_type(struct td_thread_counters *thread_counters, struct rt_bytes name)
 {
 	const struct ac_registry *registry = thread_counters->counters->registry;

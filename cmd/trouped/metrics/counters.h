@@ -22,8 +22,9 @@
 struct td_counters;
 struct td_thread_counters;
 
-/* Creates the counters of one server. `protocol` is the value of the label "door". If `registry` is
- * NULL, no type is known. Both must outlive the counters. */
+/* Creates the counters of one server. `protocol` names that server in the metrics, as the value of
+ * their label "door". If `registry` is NULL, no aggregate type is known. `protocol` and `registry`
+ * must outlive the counters. */
 struct td_counters *td_counters_new(const char *protocol, const struct ac_registry *registry);
 /* Frees the counters, including those of all threads. Accepts NULL. */
 void td_counters_free(struct td_counters *counters);

@@ -22,7 +22,9 @@ struct td_metrics {
 	/* Only the metrics thread uses these fields. */
 	struct td_status_probe probe;
 	uint64_t started_ms;
-	json_t *last; /* "threads" and "nodes" of the last complete status */
+	/* the fields "threads" and "nodes" of the last complete status, used if shard threads
+	 * respond late */
+	json_t *last;
 	struct td_usage_files files;
 	struct td_charts charts;
 };

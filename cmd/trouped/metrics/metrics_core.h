@@ -94,14 +94,16 @@ struct td_charts {
 		struct rt_latency_snapshot syncs;
 		double cpu_s;
 	} base;
-	double values[TD_CHART_STEPS][TD_CHARTS]; /* a ring buffer by step; NAN means no value */
+	/* a ring buffer with a row for each sampling interval; NAN means no value */
+	double values[TD_CHART_STEPS][TD_CHARTS];
 };
 void td_charts_init(struct td_charts *charts, uint64_t now_ms);
 /* Completes the current step if it is due. Steps during which the process was suspended get no
  * values. */
 void td_charts_take(struct td_charts *charts, const struct td_metrics_sample *sample,
 	const struct td_totals *totals);
-/* Appends the JSON of /v1/history. The last values belong to the step that is still running. */
+/* Appends the JSON of /v1/history: the console's charts, with one value for each interval of
+ * TD_CHART_STEP_MS. The last values are for the current, unfinished interval. */
 void td_charts_print(const struct td_charts *charts, const struct td_metrics_sample *sample,
 	const struct td_totals *totals, struct pr_buffer *out);
 

@@ -21,7 +21,8 @@ struct family {
 	const char *name, *help;
 	const struct place *place;
 	const char *field;
-	const struct place *also; /* a second place to read, with the same label; or NULL */
+	/* a second location in the status to read values from, with the same label; or NULL */
+	const struct place *also;
 	const char *also_field;
 	const char *is; /* If set, a string counts as 1 only if it equals this text. */
 	bool most;      /* Take the maximum instead of the sum. */
@@ -330,7 +331,8 @@ static double families_number(const struct family *family, const char *field, co
 					: (double)NAN;
 }
 
-/* Merges one object's value into `values`, which maps each label value to its number. */
+/* Merges `field` of one JSON object of the status into `values`, which maps each label value of the
+ * metric to its number. Merging takes the sum, maximum or minimum, as `family` says. */
 static void families_add(
 	const struct family *family, const char *field, const json_t *object, json_t *values)
 {

@@ -62,8 +62,8 @@ static bool acceptor_is_in_grace(const struct td_net *net, const struct td_net_c
 }
 
 /* Closes one unauthenticated connection so that `favoured` can be admitted. While few connections
- * are unauthenticated, each gets grace_ms to send its token, or new clients would keep evicting
- * each other. */
+ * are unauthenticated, none is closed within grace_ms of being accepted; otherwise new clients
+ * would keep evicting each other before they could send their tokens. */
 static bool acceptor_evict_unauthenticated(struct td_net *net, const struct td_net_conn *favoured)
 {
 	const struct td_net_options *options = &net->options;
@@ -213,8 +213,8 @@ static void acceptor_on_readable(uv_poll_t *poll, int status, int events)
 		acceptor_pause(net);
 		return;
 	}
-	/* Unlike the handshake queue, the kernel's listen backlog is not fair among client
-	 * addresses. So accept more at once while handshakes are queued. */
+	/* The queue of TLS handshakes takes turns among client addresses, but the kernel's listen
+	 * backlog does not. So accept more connections at once while handshakes are queued. */
 	uint32_t most = TAILQ_EMPTY(&net->handshakes.waiting) ? ACCEPTS : 32 * ACCEPTS;
 	for (uint32_t i = 1; i < most; i++) {
 		if (acceptor_overflow_full(net) || acceptor_accept(net, socket) != 0) {

@@ -206,8 +206,8 @@ void td_net_conn_move(struct td_net_conn *conn)
 	if (conn->state == TD_NET_SERVED) {
 		net_conn_leave(conn, TD_NET_MOVING, net_conn_on_left);
 	} else if (conn->state == TD_NET_CLOSED) {
-		/* The socket is closed, so only redirect later td_net_post calls to the accept
-		 * loop. */
+		/* There is no socket left to move, so only redirect later td_net_post calls to the
+		 * accept loop. */
 		atomic_store(&conn->loop, td_net_conn_loop(conn)->net->accept_loop);
 	}
 }

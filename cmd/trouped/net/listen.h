@@ -32,8 +32,9 @@ struct td_listen_sockets {
 RT_NODISCARD rt_err td_listen_url(
 	struct td_listen_sockets *sockets, const char *url, int *port, struct rt_errinfo *info);
 /* Listens on the first usable address of HOST:PORT, where a HOST of "" or "*" means all interfaces.
- * If the port is in use and `any_port` is true, logs a warning and takes a free port. Sets *port as
- * above. Returns RT_E_INVAL if the address is malformed or unknown, or RT_E_IO. */
+ * If the port is in use and `any_port` is true, logs a warning and takes a free port. *port must be
+ * 0, and is set to the port that was bound. Returns RT_E_INVAL if the address is malformed or
+ * unknown, or RT_E_IO. */
 RT_NODISCARD rt_err td_listen_address(struct td_listen_sockets *sockets, const char *address,
 	bool any_port, int *port, struct rt_errinfo *info);
 /* Closes the socket and removes its file. */

@@ -113,9 +113,9 @@ static void loops_evacuate(struct td_net_loop *loop, void *arg)
 	}
 }
 
-/* td_net_run acts as a barrier: once it has returned, that loop has seen `stopping`. So no
- * connection leaves the accept loop after the first barrier, and a connection that left earlier
- * reaches its new loop before that loop is evacuated. */
+/* td_net_run acts as a barrier: once it has returned, the loop that it ran on has seen `stopping`.
+ * So no connection leaves the accept loop after the first barrier, and a connection that left
+ * earlier reaches its new loop before that loop moves all its connections back. */
 void td_net_stop(struct td_net *net)
 {
 	if (atomic_exchange(&net->stopping, true) || !net->running) {

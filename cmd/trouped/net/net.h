@@ -49,7 +49,9 @@ enum td_net_state {
 
 /* The limit that a connection counts against. */
 enum td_net_slot {
-	TD_SLOT_NONE, /* The server counts the connection against a limit of its own, if any. */
+	/* This layer does not count the connection. The RPC or HTTP server may apply a limit of its
+	 * own. */
+	TD_SLOT_NONE,
 	TD_SLOT_ADMITTED,
 	TD_SLOT_OVERFLOW
 };
@@ -189,8 +191,8 @@ bool td_net_admit(struct td_net_conn *conn);
 /* Changes the limit that the connection counts against to `slot`, even if that limit is reached. On
  * a shard thread, neither the old nor the new value may be TD_SLOT_OVERFLOW. */
 void td_net_set_slot(struct td_net_conn *conn, enum td_net_slot slot);
-/* Calls ops->reject for a connection that was accepted over the limit, and closes it unless that
- * call has admitted it. */
+/* Calls ops->reject for a connection that was accepted although the connection limit was reached.
+ * Then closes the connection, unless the callback has admitted it after all. */
 void td_net_reject(struct td_net_conn *conn);
 
 /* ---- connection.c ---- */
@@ -204,15 +206,16 @@ void td_net_conn_watch(struct td_net_conn *conn, bool reads, int also);
 void td_net_conn_set_stalled(struct td_net_conn *conn, bool stalled);
 /* Records how many bytes are buffered because the client has stalled. */
 void td_net_conn_hold(struct td_net_conn *conn, size_t bytes);
-/* Returns true if all loops together hold more than `most` bytes, and this loop holds more than an
- * equal share of `most`. So a loop may exceed its share while other loops leave theirs unused. */
+/* Returns true if all loops together buffer more than `most` bytes for stalled clients, and this
+ * loop buffers more than an equal share of `most`. So a loop may exceed its share while other loops
+ * leave theirs unused. */
 bool td_net_loop_holds_too_much(const struct td_net_loop *loop, size_t most);
 /* Returns true if the connection is on the accept loop, is admitted and authenticated, and there
  * are shard threads to move it to. */
 bool td_net_conn_may_move(const struct td_net_conn *conn);
 /* Moves the connection from the accept loop to a shard thread, or back. The caller may use the
- * connection until it returns to the loop. Does nothing while the connection is moving or
- * closing. */
+ * connection until the caller returns to its event loop. Does nothing while the connection is
+ * moving or closing. */
 void td_net_conn_move(struct td_net_conn *conn);
 /* Closes the socket; ops->closed follows from the loop. Does nothing unless the connection is being
  * served. */

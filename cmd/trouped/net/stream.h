@@ -32,7 +32,8 @@ uint8_t *td_stream_append(struct td_stream *stream, size_t size);
 /* Ends TLS and shuts down the sending side. Later reads return the bytes undecrypted. Returns false
  * if the connection has ended. */
 bool td_stream_shutdown(struct td_stream *stream);
-/* Closes the socket, and resets the connection if output is blocked. */
+/* Closes the socket. If output is blocked because the client does not read, aborts the connection
+ * with a TCP reset. */
 void td_stream_close(struct td_stream *stream);
 
 static inline size_t td_stream_unsent(const struct td_stream *stream)

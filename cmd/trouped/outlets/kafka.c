@@ -14,8 +14,8 @@ struct kafka_sink {
 	uv_thread_t thread;
 	uv_sem_t started; /* posted for each job, and to close the sink */
 	uv_async_t finished;
-	/* `started` passes the next two fields to the sink's thread, and `is_finished` passes them
-	 * back. A NULL job tells the thread to exit. */
+	/* The sink's thread owns the next two fields from the post of `started` until it sets
+	 * `is_finished`. A NULL job tells the thread to exit. */
 	struct td_sink_job *job;
 	struct td_secrets *secrets;
 	_Atomic bool is_finished;

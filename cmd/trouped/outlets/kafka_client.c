@@ -198,7 +198,8 @@ static rt_err kafka_set_secrets(rd_kafka_conf_t *conf, struct td_kafka_access *a
 	return kafka_set(conf, "security.protocol", protocols[access->url.tls][sasl], info);
 }
 
-/* `own` has the producer's or the consumer's settings, which the secrets may override. */
+/* Fills in a Kafka client's configuration. `own` has the settings that are specific to a producer
+ * or to a consumer; Kafka properties in `secrets` may override them. */
 static rt_err kafka_configure(rd_kafka_conf_t *conf, struct td_kafka_access *access,
 	const struct td_secrets *secrets, const struct kafka_setting *own, struct rt_errinfo *info)
 {

@@ -17,14 +17,18 @@
 /* The state that the Kafka clients of one outlet share. It must outlive the clients. */
 struct td_kafka_access {
 	struct ac_outlet_url url;
-	char id[96]; /* the transactional.id, and the name of the first consumer group */
+	/* the producer's transactional.id; also names the first of the Kafka consumer groups whose
+	 * offsets store the outlet's position */
+	char id[96];
 	const struct td_allowlist *allow;
 	const char *authorities;
 	_Atomic bool sends_plain_password; /* True if SASL is used without TLS. */
 
 	pthread_mutex_t lock;
 	char error[TD_SINK_ERROR_BYTES]; /* the last error of a connection; guarded by the lock */
-	bool barred; /* True if `error` came from the allowlist; guarded by the lock. */
+	/* True if `error` says that the allowlist of hosts forbids a broker; guarded by the
+	 * lock. */
+	bool barred;
 };
 
 void td_kafka_access_init(struct td_kafka_access *access, const struct td_sink_options *options);

@@ -1,5 +1,5 @@
-/* kafka_producer.c - connects to Kafka, finds the outlet's position there, and turns deliveries
- * into transactions. */
+/* kafka_producer.c - connects to Kafka, reads the outlet's feed position that is stored there, and
+ * publishes batches of events in Kafka transactions. */
 #include "cmd/trouped/outlets/kafka_producer.h"
 
 #include <stdlib.h>
@@ -115,8 +115,8 @@ static rt_err producer_parse_position(const struct td_sink_job *job, const char 
 		       : rt_errinfo_set(info, RT_E_PROTO, "the delivery has an invalid position");
 }
 
-/* Writes the name of the consumer group that stores the position of the shards from `first` on.
- * Returns the number of shards in that group. */
+/* Writes the name of the Kafka consumer group that stores the outlet's position for the shards from
+ * `first` on. Returns the number of shards in that group, at most GROUP_SHARDS. */
 static uint32_t producer_group(const struct td_kafka_producer *producer,
 	const struct producer_position *position, uint32_t first, char name[GROUP_TEXT])
 {
@@ -160,9 +160,10 @@ static rt_err producer_read_group(struct td_kafka_producer *producer,
 	return producer_check_code(producer, "read the outlet's position", code, info);
 }
 
-/* Sets each shard's position to the later of the cluster's and Kafka's. The cluster's is ahead if
- * it has passed events that are not published, or if Kafka has expired the offset. Kafka's is ahead
- * if the cluster has not saved the last transactions. */
+/* The outlet's position is stored both in the cluster and in Kafka; for each shard, takes the later
+ * of the two. The cluster's is ahead if it has advanced over events that the outlet does not
+ * publish, or if Kafka has expired its offset. Kafka's is ahead if the cluster has not saved the
+ * position of the last Kafka transactions. */
 static rt_err producer_load_position(struct td_kafka_producer *producer, struct td_sink_job *job,
 	const struct td_secrets *secrets, struct rt_errinfo *info)
 {
@@ -197,7 +198,8 @@ static rt_err producer_load_position(struct td_kafka_producer *producer, struct 
 	return RT_OK;
 }
 
-/* Adds the position after the delivery to the open transaction. */
+/* Adds the outlet's feed position at the end of this delivery to the open Kafka transaction, as the
+ * metadata of consumer group offsets. */
 static rt_err producer_store_position(
 	struct td_kafka_producer *producer, const struct td_sink_job *job, struct rt_errinfo *info)
 {
@@ -431,7 +433,8 @@ static void producer_report_failure(
 {
 	const struct td_kafka_rejected *rejected = &producer->rejected;
 	const size_t batch_bytes = producer->batch_bytes > 0 ? producer->batch_bytes : BATCH_BYTES;
-	producer_disconnect(producer); /* This also reports the last rejected records. */
+	/* This also delivers the last rejections to producer->rejected. */
+	producer_disconnect(producer);
 	job->status = TROUPE__CONSUMERS__STATUS__STATUS_FAILED;
 	if (rejected->count == 0) {
 		snprintf(job->error, sizeof(job->error), "%s", error);

@@ -22,7 +22,7 @@ struct td_kafka_producer {
 
 	rd_kafka_t *client; /* NULL while disconnected */
 	rd_kafka_topic_t *topic;
-	char *position;    /* where the next delivery must begin */
+	char *position;    /* the feed position at which the next delivery must begin */
 	uint64_t began_ms; /* when the open transaction began; 0 if none is open */
 	/* Until this time each delivery has its own transaction, so that a record which the broker
 	 * rejects can be traced to its event. */
@@ -34,7 +34,7 @@ struct td_kafka_producer {
 	struct td_kafka_rejected {
 		uint32_t count;
 		size_t total_bytes;
-		/* This field and the next two describe the largest record. */
+		/* This field and the next two describe the largest of the rejected records. */
 		rd_kafka_resp_err_t err;
 		uint32_t number;
 		size_t size;

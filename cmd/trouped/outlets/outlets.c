@@ -34,8 +34,9 @@ struct td_outlet {
 	Troupe__Consumers__Joined *joined; /* the last response to Join, or NULL */
 	struct td_sink *sink;
 	bool in_session;
-	bool ended;        /* the outlet was removed, or this node has left it */
-	uint64_t received; /* the number of the last Work message received */
+	bool ended; /* the outlet was removed, or this node has stopped running it */
+	/* serial number of the last Work message (a response to Poll) received */
+	uint64_t received;
 	bool polling;      /* A Join or Poll call is in flight. */
 	uint32_t calls;    /* the number of calls in flight */
 	uint64_t retry_ms; /* no call starts before this time */

@@ -20,8 +20,9 @@ struct td_outlets {
 	/* The owner sets the next four fields before td_outlets_open. They are borrowed. */
 	uv_loop_t *loop;
 	struct td_transport *transport;
-	struct td_attempts *attempts; /* the allowlist, the secrets and the CAs of effects */
-	const char *instance;         /* this node's name in an outlet's status */
+	/* shared with effects: their allowlist of hosts, secrets and trusted CAs */
+	struct td_attempts *attempts;
+	const char *instance; /* this node's name in an outlet's status */
 
 	LIST_HEAD(, td_outlet) all;
 	uv_timer_t timer;
@@ -32,7 +33,7 @@ struct td_outlets {
 void td_outlets_open(struct td_outlets *outlets);
 /* Stops taking deliveries, and leaves each outlet's session once its delivery has finished. */
 void td_outlets_stop(struct td_outlets *outlets);
-/* Returns true once all sessions have been left after td_outlets_stop. */
+/* Returns true once this node has ended its sessions for all outlets, after td_outlets_stop. */
 bool td_outlets_are_idle(const struct td_outlets *outlets);
 /* Cancels the deliveries in flight. Call it before the transport and the attempts are closed. */
 void td_outlets_close(struct td_outlets *outlets);

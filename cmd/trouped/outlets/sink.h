@@ -26,7 +26,8 @@ struct td_sink_job {
 	uint32_t count;
 	void (*done)(struct td_sink_job *job);
 
-	/* The result fields, as in the message Result of consumers.proto. */
+	/* The sink sets the following fields. They mean the same as the fields of the message
+	 * Result in consumers.proto. */
 	Troupe__Consumers__Status status;
 	uint32_t failed_event;
 	bool provisional;

@@ -11,7 +11,8 @@
 #include "runtime/base/log.h"
 
 #define MIB            ((size_t)1 << 20)
-#define BYTES_MAX      ((size_t)rt_budget(RT_BUDGET_MESSAGES) / 2) /* all messages in flight */
+/* limit on the total size of all RPC messages in flight */
+#define BYTES_MAX      ((size_t)rt_budget(RT_BUDGET_MESSAGES) / 2)
 #define PEER_BYTES_MAX (32 * MIB)
 /* The extra capacity that workers' calls may use beyond the node's limits. */
 #define WORKERS_CALLS  4096u

@@ -63,7 +63,8 @@ void td_admission_reject_calls(const struct td_incoming *request, uint32_t code,
  * and why. */
 bool td_admission_reject_malformed(const struct td_incoming *request, uint32_t count);
 /* Returns true if the message is over a limit, and then sends BUSY or UNAVAILABLE for each call.
- * Otherwise it may count the message in its token's share and set message->shared. */
+ * Otherwise it may count the message against its token's fair share of messages in flight, and then
+ * sets message->shared. */
 bool td_admission_reject_excess(const struct td_incoming *request, struct td_message *message);
 /* Returns true, and sets BUSY as the call's response, if the limit on long polls is reached.
  * Otherwise counts the message as a long poll and sets message->polls. */

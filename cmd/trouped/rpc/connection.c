@@ -23,7 +23,8 @@ struct td_connection {
 	bool paused; /* Reading is paused until the timer pause_reads fires. */
 	struct td_frames frames;
 	TAILQ_ENTRY(td_connection) in_answered;
-	bool answered;         /* The connection is in its loop's list `answered`. */
+	/* The connection has responses to flush, and so is in its loop's list `answered`. */
+	bool answered;
 	size_t progress_bytes; /* bytes read or written since the stall timer started */
 };
 
@@ -151,7 +152,8 @@ static uint8_t *connection_reserve(
 		return NULL;
 	}
 	uint8_t *at = connection_append_answer(connection_of(&peer->conn), route, size);
-	if (at == NULL) { /* Disconnecting makes the client retry. */
+	/* The response cannot be buffered. Disconnect, so that the client retries. */
+	if (at == NULL) {
 		(void)shutdown(peer->conn.stream.fd, SHUT_RDWR);
 	}
 	return at;

@@ -103,7 +103,7 @@ static void dispatch_answer(struct td_message *message)
 	atomic_fetch_sub(&server->active, 1); /* last, because closing the server waits for this */
 }
 
-/* Posts the message to the thread of its peer. */
+/* Posts the message to the thread that owns its client's connection, where `run` is called. */
 static void dispatch_post(
 	struct td_message *message, void (*run)(struct rt_thread *, struct rt_post *))
 {

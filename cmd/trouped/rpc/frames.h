@@ -46,8 +46,8 @@ struct td_frames {
 enum td_framed {
 	TD_FRAMED_NOTHING, /* the input is used up */
 	TD_FRAMED_REQUEST,
-	/* The input is not SP, is over the limit, or memory ran out. The connection cannot
-	 * continue. */
+	/* The input is not nng's wire protocol (SP), a message exceeds the size limit, or memory
+	 * ran out. The connection cannot continue. */
 	TD_FRAMED_BROKEN
 };
 

@@ -16,7 +16,8 @@
 enum host_kind {
 	HOST_NAME,
 	HOST_ADDRESS, /* an IP address, which DNS rebinding cannot affect */
-	/* An address by which browsers reach loopback without sending Sec-Fetch headers. */
+	/* An address such as 0.0.0.0, by which browsers reach loopback without sending Sec-Fetch
+	 * headers. By default it is accepted only from clients that are not browsers. */
 	HOST_FOR_PROGRAMS
 };
 
@@ -98,7 +99,8 @@ bool td_origins_allow_host(
 		return false;
 	}
 	enum host_kind kind = origins_kind(name);
-	/* No web site can own a name without a dot, and many programs send such a name as Host. */
+	/* A web site cannot own a name without a dot, so it cannot use one for DNS rebinding. Many
+	 * clients other than browsers send such a name as Host. */
 	bool for_programs = kind == HOST_FOR_PROGRAMS || strchr(host, '.') == NULL;
 	return kind == HOST_ADDRESS || (for_programs && !sender.browser) ||
 	       origins_know_name(settings, name);

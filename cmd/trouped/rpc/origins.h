@@ -32,8 +32,8 @@ struct td_origins {
 struct td_sender {
 	bool browser;  /* The request's headers show that a browser sent it. */
 	bool loopback; /* the sender connected from a loopback address */
-	/* DNS rebinding would gain nothing, because tokens are required or TLS has verified the
-	 * host name. */
+	/* True if a DNS rebinding attack would gain nothing, because tokens are required or TLS has
+	 * verified the host name. */
 	bool verified;
 };
 

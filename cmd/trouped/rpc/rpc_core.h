@@ -43,7 +43,7 @@ struct td_peer_ops {
 	uint8_t *(*reserve)(struct td_peer *peer, const struct td_reply_route *route, size_t size);
 	void (*send)(struct td_peer *peer, const struct td_reply_route *route);
 	/* Stops reading from the peer for `ms` milliseconds; responses are still sent. Call it
-	 * before the `send` of a message. */
+	 * before the `send` that responds to a message, since `send` may free the peer. */
 	void (*pause_reads)(struct td_peer *peer, uint32_t ms);
 	bool is_ws;
 };
@@ -92,9 +92,10 @@ struct td_rpc_server {
 	uint64_t warned_ms; /* when the connection limit was last logged */
 
 	_Alignas(RT_CACHELINE) _Atomic uint32_t active; /* messages in flight */
-	_Atomic uint32_t polls;                         /* long polls among those messages */
-	_Atomic uint32_t open_calls;                    /* calls in flight */
-	_Atomic uint64_t bytes;                         /* bytes of the messages in flight */
+	/* how many of the messages in flight are long polls */
+	_Atomic uint32_t polls;
+	_Atomic uint32_t open_calls; /* calls in flight */
+	_Atomic uint64_t bytes;      /* bytes of the messages in flight */
 	/* The bytes of the messages that wait for a token lookup. */
 	_Atomic size_t auth_pending_bytes;
 	_Atomic uint64_t messages, calls, malformed, busy, refused, send_failures;

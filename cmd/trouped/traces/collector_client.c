@@ -114,7 +114,8 @@ static char *collector_variable(const char *name)
 	return collector_trimmed(text, strlen(text));
 }
 
-/* Returns `of_traces` if that environment variable is set, and otherwise `of_all`. */
+/* Takes the names of two environment variables. Returns the name `of_traces` if that variable is
+ * set and not blank, and otherwise the name `of_all`. */
 static const char *collector_either(const char *of_traces, const char *of_all)
 {
 	char *text = collector_variable(of_traces);

@@ -18,8 +18,9 @@ struct td_call_pool {
 	pthread_mutex_t lock;
 	pthread_cond_t changed; /* signalled when a call is ready, or the pool is closing */
 	struct ac_calls ready, waiting;
-	uint32_t count;         /* calls that are ready, waiting or being served */
-	uint64_t retried_at_ms; /* when the waiting calls were last made ready */
+	uint32_t count; /* calls that are ready, waiting or being served */
+	/* when the calls in `waiting` were last moved to `ready`, to be retried */
+	uint64_t retried_at_ms;
 	bool closing;
 	pthread_t threads[THREADS_MAX];
 	uint32_t thread_count;

@@ -309,8 +309,8 @@ rt_err td_views_new(
 	return RT_OK;
 }
 
-/* Returns a hash of the host name and the data directory. It distinguishes a store that was
- * replaced in place from a copy that runs elsewhere. */
+/* Returns a hash of the host name and the data directory's path. The hash stays the same if the
+ * store is replaced in its directory, but differs for a copy of the store that runs elsewhere. */
 static uint64_t views_home(const char *data)
 {
 	char place[HOST_NAME_MAX + PATH_MAX + 2] = "";

@@ -32,8 +32,8 @@ struct td_views_options {
 	const char *const *names;
 	/* This process's name, which must be unique among the processes that share the views. */
 	const char *instance;
-	/* Fetches the catalog of types if this process has no node. Pass it filled in, but not yet
-	 * opened. */
+	/* The client that fetches the catalog of types if this process lacks the write role. The
+	 * caller sets its fields, but does not open it. */
 	struct td_client client;
 };
 

@@ -69,7 +69,8 @@ void troupe_when(struct troupe_test *test, const ProtobufCMessage *message);
 /* Like troupe_when, with the name of the command or query. Use it if several of them take the same
  * message type. */
 void troupe_when_named(struct troupe_test *test, const char *name, const ProtobufCMessage *message);
-/* Gives the entity a new event in an older version. troupe_then sees the upcasters' result. */
+/* Appends an event to the entity's history, in the older schema version `version`. troupe_then then
+ * checks the event as the upcasters have converted it. */
 void troupe_when_version(struct troupe_test *test, const char *name, uint32_t version,
 	const ProtobufCMessage *event);
 /* Rebuild the entity's state, which later steps then use: troupe_when_replayed replays its events,
@@ -164,7 +165,7 @@ void troupe_when_effect_ends(struct troupe_test *test, const struct troupe_effec
  * Process managers see the events of every `when` step, in order. The commands that they send with
  * the troupe_order functions stay pending until a step completes or delivers them. */
 
-/* Gives the entity a new event directly, without running a command. */
+/* Appends an event to the history of the entity under test, without running a command. */
 void troupe_when_event(struct troupe_test *test, const ProtobufCMessage *event);
 /* Asserts the target, name and message of the oldest pending command, which stays pending. */
 void troupe_then_ordered(struct troupe_test *test, const char *type, const char *id,
@@ -202,8 +203,8 @@ void troupe_then_rows(
 /* Adds a header to the next request. Only the route's `handle` function sees it: the kit does not
  * emulate what the node's HTTP server does for If-Match and Idempotency-Key. */
 void troupe_given_header(struct troupe_test *test, const char *name, const char *value);
-/* Sets the name that troupe_http_caller returns from now on, which is also the `by` of new events.
- * NULL, the default, means no caller. Permissions are not checked. */
+/* Sets the caller's name for later steps. troupe_http_caller returns it, and new events carry it in
+ * their field `by`. NULL, the default, means no caller. Permissions are not checked. */
 void troupe_given_caller(struct troupe_test *test, const char *name);
 /* Sets the metadata of commands and new events from now on: a list such as TROUPE_METADATA("user",
  * "ann") of <troupe/metadata.h>, or NULL for none. Timers, effects and process managers pass it on,

@@ -142,9 +142,9 @@ struct troupe_view_event {
 	size_t command_id_size;
 	const char *const *tags;
 	size_t tag_count;
-	/* Set for a projection with `raw` when message is NULL: the event of a worker's aggregate
-	 * as JSON, in its stored version and not NUL-terminated. json_size is 0 if no worker has
-	 * declared the event. */
+	/* The event of a worker's aggregate as JSON, in its stored version and not NUL-terminated.
+	 * It is set only if the projection has `raw` set and `message` is NULL. json_size is 0 if
+	 * no worker has declared the event. */
 	const char *json;
 	size_t json_size;
 	const char *by; /* name of the token that sent the command; "" if there was none */

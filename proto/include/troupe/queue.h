@@ -103,7 +103,8 @@ struct troupe_queue_stats {
 	uint64_t messages_lost;
 	uint64_t delivered;  /* events that deliver has accepted */
 	uint64_t duplicates; /* events skipped as duplicates */
-	/* Losses that were revealed by a later event (gaps), or by a sender's announcement
+	/* How often the receiver noticed missing events: because a later event of the entity
+	 * arrived (gaps), or because a sender announced a higher sequence number for the entity
 	 * (tails). */
 	uint64_t gaps, tails;
 	uint64_t fetched;                 /* delivered events that had to be fetched from a node */
@@ -114,7 +115,8 @@ struct troupe_queue_stats {
 	uint64_t overflows; /* out-of-order events that did not fit the buffer */
 	uint64_t stashed_bytes, stashed_peak;
 	uint64_t entities, loads, forgotten;
-	uint64_t refused; /* batches that deliver rejected, and that were offered again */
+	/* batches that the `deliver` callback rejected, and that were passed to it again */
+	uint64_t refused;
 };
 
 /* Opens a receiver and starts its thread. Returns NULL for an invalid URL, an address in use or

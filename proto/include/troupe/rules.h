@@ -114,8 +114,8 @@ void *troupe_keep(const ProtobufCMessage *message);
 ProtobufCBinaryData troupe_keep_bytes(const void *data, size_t size);
 
 /* ---- internals of the macros above ---- */
-/* A state_size that no real state has. It identifies an aggregate that is the first member of a
- * struct troupe_rules. */
+/* An impossible value for troupe_aggregate.state_size. It tells the node that this aggregate struct
+ * is the first member of a struct troupe_rules. */
 #define TROUPE_RULES_MARK SIZE_MAX
 #define TROUPE_TYPE(name) __typeof__(*name##__unpack(NULL, 0, NULL))
 void troupe_rules_init(const struct troupe_rules *rules, void *state);

@@ -25,7 +25,8 @@ static void mark_add(struct pr_bookmark *b, const char *position, size_t size, u
 {
 	char *copy = RT_MUST(strndup(position, size));
 	if (b->count == PR_BOOKMARK_MARKS) {
-		mark_drop(b, 1); /* keep entry 0: the replay after a restart starts there */
+		/* Drop the second oldest position; a restart rereads from the oldest. */
+		mark_drop(b, 1);
 	}
 	b->marks[b->count++] = (struct pr_mark){time_ms, copy};
 }

@@ -40,8 +40,9 @@ RT_NODISCARD rt_err pr_bookmark_open(struct pr_bookmark *b, const char *path, ui
 void pr_bookmark_close(struct pr_bookmark *b);
 /* Returns the newest position, or NULL if there is none yet. */
 const char *pr_bookmark_newest(const struct pr_bookmark *b);
-/* Returns where the replay after a restart begins: the newest position that is at least window_ms
- * older than the newest one, or else the oldest. Returns NULL if there is none. */
+/* Returns the feed position from which a restarted sender reads again: the newest saved position
+ * that is at least window_ms older than the last one saved, or else the oldest. Returns NULL if
+ * none is saved. */
 const char *pr_bookmark_before(const struct pr_bookmark *b);
 /* Adds a position and rewrites the file. After RT_E_IO the old file is intact. */
 RT_NODISCARD rt_err pr_bookmark_put(

@@ -35,10 +35,11 @@ RT_NODISCARD rt_err pr_cursor_open(struct pr_cursor *c, const char *state, const
 	uint64_t window_ms, uint64_t wall_ms, struct rt_errinfo *info);
 void pr_cursor_close(struct pr_cursor *c);
 
-/* Returns false if the replay has reached an event that was not sent before the restart. */
+/* While the sender rereads events after a restart (see pr_cursor_open): returns true if it had sent
+ * this event before that restart. */
 bool pr_cursor_was_sent(const struct pr_cursor *c, const struct pr_event *event);
-/* Advances past a processed page. Returns true if that ends the replay, so that the next read
- * returns new events. */
+/* Advances past a processed page. Returns true if that ends the rereading after a restart (see
+ * pr_cursor_open), so that the next read returns events that were not sent yet. */
 bool pr_cursor_move(struct pr_cursor *c, const struct pr_page *page);
 
 /* Returns true if the position should be saved now. That is not after every page, because writing

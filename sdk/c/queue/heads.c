@@ -63,8 +63,9 @@ static void list_push(struct pr_headed_list *list, struct pr_headed *e)
 	e->list = list;
 }
 
-/* Moves the entity to the end of a stage's list. All entities of a stage wait equally long, so the
- * list stays sorted by due time. */
+/* Schedules the entity's next head announcement by appending the entity to the list of `stage`, the
+ * number of announcements made so far. All entities in one list have the same delay, so the list
+ * stays sorted by due time. */
 static void heads_enter(struct pr_heads *h, struct pr_headed *e, uint32_t stage, uint64_t now_ms)
 {
 	if (e->list != NULL) {

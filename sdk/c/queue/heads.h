@@ -52,8 +52,8 @@ uint32_t pr_heads_space(const struct pr_heads *h);
 bool pr_heads_note(struct pr_heads *h, struct rt_bytes type, struct rt_bytes id, uint64_t seq,
 	uint64_t now_ms);
 void pr_heads_again(struct pr_heads *h);
-/* Takes the next head that is due, which then counts as announced. *out is valid until the next
- * call. */
+/* Takes the next head (an entity's latest sequence number) that is due to be sent, and marks it as
+ * sent. Returns false if none is due. *out is valid until the next call. */
 bool pr_heads_due(struct pr_heads *h, uint64_t now_ms, struct pr_head *out);
 /* Returns when the next head is due, or UINT64_MAX if none is scheduled. */
 uint64_t pr_heads_due_ms(const struct pr_heads *h);

@@ -21,7 +21,8 @@ struct pr_push {
 	size_t bytes, bytes_max;
 	bool sending;
 	STAILQ_HEAD(, pr_pushed) queue;
-	struct pr_sender_stats *stats; /* borrowed; the push updates `messages` and `bytes` */
+	/* borrowed; its counters `messages` and `bytes` are updated by push.c */
+	struct pr_sender_stats *stats;
 };
 
 /* Opens the socket. The caller sets the name and the limits first. */

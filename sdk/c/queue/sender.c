@@ -37,7 +37,7 @@
 /* What other threads have reported since the sender's thread last checked. */
 struct news {
 	bool closing;
-	bool sent;      /* a send has succeeded or failed */
+	bool sent;      /* a send to the receiver has completed, with or without success */
 	bool connected; /* a receiver has newly connected */
 	bool answered;
 	int code;
@@ -375,7 +375,8 @@ static void *sender_run(void *arg)
 	struct news news = {.closing = false};
 	while (!news.closing) {
 		sender_read_on(s);
-		/* Save now, so that the write overlaps with the feed read in flight. */
+		/* Save the position now, so that the file is written while the feed read is in
+		 * flight. */
 		if (pr_cursor_is_save_due(&s->cursor, pr_now_ms())) {
 			save_position(s);
 		}

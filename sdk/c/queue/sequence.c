@@ -80,7 +80,8 @@ static void want_remove(struct pr_sequence *s, struct pr_entity *e)
 	e->fetching = PR_FETCH_NONE;
 }
 
-/* Updates the entity's place in the fetch queue. Call it whenever a gap may open or close. */
+/* Adds the entity to the fetch queue if it has missing events, or removes it if it has none. Call
+ * it whenever a gap in the entity's sequence numbers may open or close. */
 static void sequence_update_wanted(struct pr_sequence *s, struct pr_entity *e)
 {
 	RT_ASSERT(e->head >= e->current);

@@ -96,8 +96,8 @@ static const char *order_show_command(
 				   : tk_show(test, tk_unpack(test, descriptor, call.payload)));
 }
 
-/* Formats commands that are sent together. The first `known` entries of `expected` supply the
- * message types of aggregates that the test lacks. */
+/* Formats the commands of a transaction as text. For an aggregate that the test has not loaded, the
+ * payload's message type is taken from `expected`, which has `known` entries. */
 static const char *order_show_parts(struct troupe_test *test, struct rt_bytes payload,
 	const struct troupe_part *expected, size_t known)
 {

@@ -44,8 +44,8 @@ struct tk_entity {
 	 * that may be checked now. That size grows with each step, and a check resets it. */
 	size_t steps, credit_bytes;
 	struct tk_plans timers, effects; /* pending, oldest first */
-	/* This entity's outcome of the last step that advanced the time or sent commands
-	 * together. */
+	/* This entity's response in the last test step that advanced the time or ran a
+	 * transaction. */
 	struct troupe_http_answer answer;
 };
 
@@ -166,7 +166,8 @@ RT_NODISCARD rt_err tk_entity_call(struct troupe_test *test, const struct tk_cal
 	struct troupe_http_answer *out, struct rt_errinfo *info);
 
 /* together.c. In this file, call->payload is the payload of a "$Together" command. */
-/* Applies the program's troupe_never_alone, if it has one, to the aggregates of the test. */
+/* Marks the commands that the test program lists in troupe_never_alone, if it defines that table,
+ * as allowed only in a transaction. */
 void tk_never_alone_load(struct troupe_test *test);
 /* Fails the test if the parts of a step have a defect. Returns them packed, in the test's arena. */
 struct rt_bytes tk_together_pack(
@@ -181,7 +182,8 @@ RT_NODISCARD rt_err tk_together_call(struct troupe_test *test, const struct tk_c
 struct rt_bytes tk_plans_read(struct tk_entity *entity, const char *who, struct rt_bytes outcome);
 void tk_plans_show(struct tk_entity *entity, struct rt_bytes plans, struct pr_buffer *out);
 const char *tk_plan_show_command(struct tk_entity *entity, const struct ps_timer *plan);
-/* Makes these packed timers and effects pending, as if the next log record contained them. */
+/* Adds the packed timers and effects in `plans` to those that are pending in the test, as if the
+ * entity's next log record contained them. */
 void tk_plans_keep(struct tk_entity *entity, struct rt_bytes plans);
 /* Sends the command of a timer or effect to its entity, as the caller whose command created it. */
 void tk_plan_fire(
@@ -213,7 +215,7 @@ struct troupe_view_event tk_view_event(
 RT_NODISCARD rt_err tk_view_ask(struct troupe_test *test, const struct tk_call *call,
 	const char **out, struct rt_errinfo *info);
 
-/* processes.c, routes.c. Both functions accept NULL. */
+/* Defined in processes.c and routes.c. Both functions accept NULL. */
 void tk_processes_free(struct tk_processes *processes);
 void tk_routes_free(struct tk_routes *routes);
 

@@ -99,7 +99,8 @@ void td_projections_parked_action(struct td_request *request);
 /* ---- process_managers.c ---- */
 void td_processes_action(struct td_request *request);
 void td_processes_start(struct td_request *request);
-/* Returns false, and responds with 400, unless the parameter `event` in `text` is SHARD:OFFSET. */
+/* `text` is the value of the request's parameter `event`. Returns false, and responds with 400,
+ * unless it has the form SHARD:OFFSET. */
 bool td_processes_check_event(struct td_request *request, const char *text);
 
 /* ---- runs.c ---- */

@@ -17,9 +17,12 @@
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/clock.h"
 
-#define SILENT_MS 2000u  /* a node whose shard thread is silent for longer is not ready */
-#define FRESH_MS  100u   /* how long readiness is cached for callers who may not see its reasons */
-#define STALE_MS  1000u  /* replaces FRESH_MS while a status call is in flight */
+#define SILENT_MS 2000u /* a node whose shard thread is silent for longer is not ready */
+/* how long the readiness result is cached for callers who may not see why a node is not ready */
+#define FRESH_MS  100u
+/* how long readiness is cached, instead of FRESH_MS, while the shard threads are being asked for
+ * their status */
+#define STALE_MS  1000u
 #define STUCK_MS  30000u /* a node whose shard thread is silent for longer needs a restart */
 
 static uint64_t silent_ms(const struct td_http_server *server)
@@ -262,7 +265,8 @@ void td_health_ready(struct td_request *request)
 		/* health_fail_not_open or health_respond_cached has set the response. */
 	} else if (!td_auth_ready(server->options.auth)) {
 		health_unavailable(request, "this node has not loaded the cluster's tokens yet");
-		/* Show this reason to every caller, because no token can be checked yet. */
+		/* Skip health_redact: no token can be checked yet, so every caller sees this
+		 * reason. */
 		return;
 	} else if (silent_ms(server) > SILENT_MS) {
 		health_unavailable(request, "a shard thread is not responding");

@@ -98,7 +98,8 @@ static bool openapi_type_claim(struct typed *typed, char *name)
 	       json_object_set_new(typed->taken, folded, json_true()) == 0;
 }
 
-/* Adds an empty schema to the components, to be filled later, and returns a $ref to it. */
+/* Adds an empty schema for `form` to the OpenAPI document's components, to be filled later, and
+ * returns a $ref to it. `before` and `behind` surround the type's name in the schema's name. */
 static json_t *openapi_type_component(
 	struct typed *typed, struct form *form, const char *before, const char *behind)
 {

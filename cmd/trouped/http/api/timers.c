@@ -1,6 +1,6 @@
 /* timers.c - the routes for timers, schedules and effects: `troupe timers`, `troupe schedule` and
- * `troupe effects` over HTTP. Names are passed as query parameters, because a longer path would
- * address an entity of a type called "schedules". */
+ * `troupe effects` over HTTP. Names are passed as query parameters, because a path such as
+ * /v1/schedules/NAME would address an entity of a type called "schedules". */
 #include <strings.h>
 
 #include "actors/call/timer_calls.h"
