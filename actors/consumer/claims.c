@@ -456,8 +456,7 @@ struct ac_consumer *ac_claims_admit(struct ac_consumers *host, const char *name,
 		found->created = host->calls;
 	}
 	/* Record the token's permissions only on the Join's first attempt. Otherwise two Joins that
-	 * are retried until the registry is saved would keep overwriting each other's
-	 * permissions. */
+	 * are retried until the registry is saved would keep overwriting each other's. */
 	if (found != NULL && key.runner != 0 && is_first_try) {
 		claims_note_runner(host, &key);
 	}

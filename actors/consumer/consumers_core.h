@@ -89,7 +89,7 @@ bool ac_handover_awaits(struct ac_consumers *host, const Troupe__Consumer__Regis
 void ac_handover_relay(struct ac_consumer_waiter *waiter);
 
 /* ---- claims.c ---- */
-/* Returns the number of outlets in the whole cluster, whichever shard manages them. */
+/* Returns true if the limits of the registry, of its token and of outlets allow the consumer. */
 bool ac_claims_fits(const struct ac_consumer *consumer);
 /* Returns the number of outlets in the whole cluster, whichever shard manages them. */
 uint32_t ac_claims_count_outlets(const struct ac_consumers *host);
