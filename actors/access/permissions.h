@@ -18,10 +18,10 @@
 #define AC_PERMISSION_PARTS 3u
 
 enum ac_verb {
-	AC_MAY_COMMAND, /* parts: aggregate type, entity id, command name */
-	AC_MAY_QUERY,   /* parts: aggregate type, entity id, query name */
-	AC_MAY_EVENTS,  /* the permission's patterns match: aggregate type, entity id */
-	AC_MAY_FEED,    /* the permission's patterns match: aggregate type, entity id */
+	AC_MAY_COMMAND, /* patterns for: aggregate type, entity id, command name */
+	AC_MAY_QUERY,   /* patterns for: aggregate type, entity id, query name */
+	AC_MAY_EVENTS,  /* patterns for: aggregate type, entity id */
+	AC_MAY_FEED,    /* patterns for: aggregate type, entity id */
 	AC_MAY_VIEW,    /* patterns for: projection name, query name */
 	/* the permission's pattern matches: the aggregate type that a worker may serve */
 	AC_MAY_WORK,
@@ -35,7 +35,7 @@ enum ac_verb {
 	AC_MAY_BACKUP,
 	AC_MAY_TIMERS,
 	AC_MAY_EFFECTS,
-	AC_MAY_ERASE, /* the permission's patterns match: aggregate type, entity id */
+	AC_MAY_ERASE, /* patterns for: aggregate type, entity id */
 	AC_MAY_JOIN,  /* lets a node join; only invitations have it, and it cannot be granted */
 	AC_VERBS
 };

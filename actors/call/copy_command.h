@@ -28,8 +28,7 @@
 /* The prefix of a copied record's `by`, in place of AC_COPY_BY, if process managers are to react to
  * the record. */
 #define AC_REACT_BY                 "import:"
-/* A copied record keeps its original's timestamp, and stores the time of the copy in place of a
- * command's response. This is the size of that time: Unix ms, little endian. */
+/* The prefix of a copied record's `by`. The token's name follows. */
 #define AC_COPY_BY                  "copy:"
 /* A copied record keeps the original's timestamp, so its response field stores when the copy was
  * written: Unix ms, little endian, in this many bytes. */

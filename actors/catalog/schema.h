@@ -46,8 +46,7 @@ enum ac_misread_cause {
 	AC_MISREAD_MISSING, /* the reader requires a field that the payload lacks */
 	AC_MISREAD_TYPE,
 	AC_MISREAD_VALUE, /* the reader lacks an enum value that the payload has */
-	/* The reading release has changed the event's fields but not its upcaster, which still
-	 * produces the fields of the earlier release. */
+	/* The reader has a different default for a field that the payload lacks. */
 	AC_MISREAD_DEFAULT,
 	/* The reading release has changed the event's fields, but its upcaster still produces the
 	 * fields of the release that wrote the event. */

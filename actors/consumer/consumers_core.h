@@ -91,7 +91,7 @@ void ac_handover_relay(struct ac_consumer_waiter *waiter);
 /* ---- claims.c ---- */
 /* Returns true if the limits of the registry, of its token and of outlets allow the consumer. */
 bool ac_claims_fits(const struct ac_consumer *consumer);
-/* Returns the number of outlets in the whole cluster, whichever shard manages them. */
+/* Returns true if the registry's limits leave space for this consumer beside all others. */
 uint32_t ac_claims_count_outlets(const struct ac_consumers *host);
 /* Returns the consumer for a Join, and creates it if necessary. Fails the call and returns NULL if
  * the name is taken or the registry is full. */
@@ -242,8 +242,7 @@ void ac_subscription_set_origin(struct ac_consumer *consumer);
 /* Resumes a subscription from the position in its registry entry, unless that position belongs to
  * another cluster. */
 void ac_subscription_resume(struct ac_consumer *consumer);
-/* Copies each shard's `stored` offset into the position in the consumer's registry entry.
- * ac_subscription_run saves that position when a save is due. */
+/* The next two functions do nothing unless the consumer is a subscription. */
 /* Copies each shard's `stored` offset into the consumer's registry entry in memory.
  * ac_subscription_run saves that position when a save is due. */
 void ac_subscription_note_position(struct ac_consumer *consumer, bool delivered);
@@ -277,8 +276,7 @@ uint64_t ac_position_rows_write(const struct ac_consumer *consumer, const char *
 
 /* ---- outlet.c ---- */
 bool ac_outlet_add(struct ac_consumer_waiter *waiter);
-/* Builds the Join message with which a node opens a session for the outlet. The caller owns it.
- * `worker`, `lease_ms` and `replaces` are copied from `given`. */
+/* Returns the outlet with the call's name, or NULL. */
 struct ac_consumer *ac_outlet_find(const struct ac_consumer_waiter *waiter);
 /* Builds the Join message, with which a consumer's session begins, from an outlet's definition. The
  * fields that describe the session come from `given`. The caller owns the result. */

@@ -185,8 +185,7 @@ struct ac_consumer_session {
 
 /* The operations in which process managers and projections differ. */
 struct ac_consumer_kind {
-	/* Appends the session's next deliveries to `work`, encoded as fields of the message Work
-	 * (consumers.proto). */
+	/* Does the consumer's pending work, other than deliveries. */
 	void (*run)(struct ac_consumer *consumer);
 	/* Appends the session's deliveries to `work`, a serialized Work message for the worker. */
 	void (*deliver)(struct ac_consumer_session *session, struct pr_buffer *work);
@@ -221,8 +220,7 @@ struct ac_consumer {
 
 	TAILQ_HEAD(, ac_consumer_session) sessions;
 	uint32_t session_count;
-	/* When the consumer began to wait for the deliveries in flight to finish, so that a new
-	 * release can change which events it gets; 0 if it is not waiting. */
+	/* Shard s belongs to owners[s % owner_count]. */
 	struct ac_consumer_session *owners[AC_CONSUMER_SESSIONS_MAX];
 	uint32_t owner_count;
 	/* When the consumer began to wait for its deliveries in flight to finish, so that a new

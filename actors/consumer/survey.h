@@ -70,8 +70,7 @@ static inline uint64_t ac_survey_serial(struct ac_consumers *host)
 	return ++host->surveys;
 }
 
-/* Returns true if all sources, the entity process/NAME and each shard's run engine, have responded
- * since ac_survey_serial returned `serial`. Otherwise queries those that have not. */
+/* Sends the queries that are due. */
 void ac_survey_run(struct ac_survey *survey);
 /* Returns true if every run engine, and the entity process/NAME, has responded to a query sent
  * after `serial` (from ac_survey_serial). Otherwise queries those that have not. */

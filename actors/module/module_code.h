@@ -15,11 +15,8 @@
 
 #include "actors/catalog/registry.h"
 
-/* Returns a hash that stays the same when a process manager is renamed, so that a rename can be
- * detected. It covers the aggregate types and the tag that the process manager follows, the size of
- * the module's machine code, and the offsets of the functions in that code. It omits the code's
- * bytes, because they hold the addresses of constants, which a longer name shifts. Returns 0 if the
- * module's file does not provide this information. */
+/* Computes the digest of a module's file. The digest is never 0. Returns RT_E_IO if the file cannot
+ * be read. */
 RT_NODISCARD rt_err ac_module_digest(const char *file, uint64_t *out, struct rt_errinfo *info);
 /* Returns a hash by which a renamed process manager is recognized. It covers the aggregate types
  * and the tag that it follows, the size of the module's machine code, and the offsets of the

@@ -72,8 +72,7 @@ void ac_draft_forget_records(struct ac_draft *draft);
  * must start over from the entity's first record. */
 rt_err ac_draft_erase(struct draft_visit visit, struct ac_fields message);
 void ac_draft_erase_metadata(struct ac_draft *draft, const struct ps_record *record);
-/* Collects the metadata keys whose values the erasure leaves unchanged. They are reported to the
- * operator, because those values might be personal too. */
+/* Replaces the fields that the redaction names. */
 rt_err ac_draft_redact(struct draft_visit visit, struct ac_fields message);
 /* Collects the metadata keys whose values the erasure leaves unchanged. They are reported to the
  * operator, because those values might be personal. */

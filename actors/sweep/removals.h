@@ -55,9 +55,7 @@ void ac_removals_note_type(struct ac_plan *plan, struct rt_bytes pid, bool chang
  * which must then be erased. Pass tombstones in offset order. Returns true while that erasure needs
  * the tombstone. */
 bool ac_removals_note_owner(struct ac_plan *plan, uint64_t offset, struct rt_bytes pid);
-/* Adds to the log of removals the people (`owners`) whose personal data the deleted entity held,
- * because the events that name them are being removed. `offset` is that of the entity's
- * tombstone. */
+/* Logs the removal of the record's events. `is_history` means that they are a deleted entity's. */
 void ac_removals_add_events(
 	struct ac_plan *plan, uint64_t offset, const struct ps_record *record, bool is_history);
 /* Records in the log of removals which people (`owners`) have personal data in the tombstone at

@@ -80,8 +80,7 @@ bool ac_run_process_is_good(struct rt_bytes name);
 struct rt_bytes ac_run_process_in_rows(struct rt_bytes name, char at[AC_PROCESS_ALIAS_SIZE]);
 /* Returns the ac_process_key of the process manager that has this name or alias. */
 uint32_t ac_run_process_key(struct rt_bytes process);
-/* Parses the name of a queue of stored rows. Returns AC_RUN_QUEUE_NONE unless that queue holds
- * runs' Head rows or backlog rows. */
+/* Returns false if the name is malformed. */
 bool ac_run_name_parse(struct rt_bytes text, struct ac_run_name *out);
 /* Parses the name of a queue of stored rows. Returns AC_RUN_QUEUE_NONE unless the queue holds runs'
  * main rows (Head), or backlog rows, which say that an entity has queued runs. */

@@ -69,8 +69,7 @@ struct ac_session {
 	size_t type_count;
 	struct ac_served {
 		const struct ac_type *type;
-		/* How much of SAMPLE_BUDGET is spent on comparing this worker's states with
-		 * replays: [1] for states loaded from a snapshot, [0] for others. */
+		/* The value of sessions->choices when this session was last chosen for the type. */
 		uint64_t chosen;
 		/* How much of the budget for state checks (comparing a worker's state with a
 		 * replay) is spent: [1] on states that were loaded from a snapshot, [0] on other

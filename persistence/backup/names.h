@@ -14,8 +14,7 @@
 char *ps_names_part_path(const char *dir, uint32_t number);
 char *ps_names_key_path(const char *keys, uint64_t set, uint32_t generation);
 
-/* The files' total size. It is counted only if the scan's argument `below` is less than
- * UINT32_MAX. */
+/* The result of a directory scan. The caller zeroes it first. */
 struct ps_names_scan {
 	uint32_t files, highest;
 	uint64_t bytes; /* the files' total size; counted only if the scan's `below` < UINT32_MAX */

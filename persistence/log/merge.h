@@ -50,8 +50,7 @@ void ps_merge_swept(struct ps_store *store, uint32_t shard, const _Atomic bool *
 void ps_merge_family(struct ps_store *store, enum ps_family family);
 
 struct ps_merger;
-/* Makes the merger thread look again for files to merge, once it has merged those that it has
- * already chosen. */
+/* Starts the merger thread. Returns NULL if it cannot be started. */
 struct ps_merger *ps_merger_start(struct ps_store *store);
 /* Makes the merger thread look for more files to merge, once it has finished the merges that it has
  * already planned. */

@@ -153,9 +153,7 @@ struct ps_erase {
 	struct rt_errinfo info;
 	bool had[PS_ERASE_MAX]; /* for each of `shards`: true if the log had something to erase */
 };
-/* Completes an erase job, which has wiped the logs of its shards. Records that are queued for the
- * indexer from now on count as part of the new, empty logs. Call it on the thread that queues these
- * shards' records, before it queues another one. */
+/* Does the work of an erase job. It may also be called directly, on a thread that may block. */
 void ps_erase_run(struct ps_erase *erase, struct ps_store *store);
 /* Completes a job that emptied logs, so that records queued for the indexer from now on count as
  * written after the emptying. Call it on the thread that queues these shards' records, before it

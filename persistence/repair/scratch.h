@@ -13,8 +13,7 @@
 
 #include "runtime/base/err.h"
 
-/* Makes a temporary, writable copy of the read-only store in `dir`. *out is the malloc'd path of
- * the copy, which can be opened like the original. */
+/* Returns true if `dir` holds a store on a disk that is mounted read-only. */
 bool ps_scratch_needed(const char *dir);
 /* Creates the copy. *out is the malloc'd path of a directory that opens like the store in `dir`. */
 RT_NODISCARD rt_err ps_scratch_make(const char *dir, char **out, struct rt_errinfo *info);

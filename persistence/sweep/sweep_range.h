@@ -18,7 +18,7 @@ struct ps_numbers {
 /* A searchable form of the message SweepRange. For an empty range, zero it and set `from`. */
 struct ps_sweep_range {
 	uint64_t from, upto;
-	/* The ids (ps_ticket) of the timers that are still pending after the sweep, ascending. */
+	/* Ascending pairs of offsets: the start and the exclusive end of each removed interval. */
 	struct ps_numbers removed;
 	/* The tickets (ps_ticket) of the timers that stay set, ascending. */
 	struct ps_numbers pending;

@@ -36,7 +36,7 @@ struct pr_pending {
 	/* State for routing the call directly to its shard's leader (routes.h). */
 	LIST_ENTRY(pr_pending) in_bucket;
 	struct pr_route *route; /* NULL if the call goes to a configured node */
-	/* hash of the call's entity; 0 if the call was never routed to a leader */
+	/* hash of the call's entity; 0 if never routed */
 	uint64_t hash;
 	bool listed;
 	uint64_t due_ms;      /* when the call's timer in the wheel expires */

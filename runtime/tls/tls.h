@@ -47,8 +47,8 @@ struct rt_tls_settings {
 	 * `key` is empty, the key is read from `chain`. */
 	struct rt_bytes chain, key;
 	struct rt_bytes trust; /* the certificates of the trusted CAs */
-	/* If true, a client may authenticate with a certificate that was issued for a server, and
-	 * so lacks the extended key usage clientAuth. */
+	/* The fingerprint of a trusted CA whose certificate the peer sends in its chain, or
+	 * NULL. */
 	const char *fingerprint;
 	/* If true, a client authenticates with a server certificate, which need not have
 	 * clientAuth. */

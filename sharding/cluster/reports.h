@@ -39,7 +39,7 @@ struct sh_seen_group {
 	uint64_t leader_at_ms; /* when a report last named that leader */
 	/* The remaining fields come only from the leader's own reports. */
 	uint64_t led_by; /* the node that reported itself as leader; 0 if it no longer leads */
-	/* the version of the cluster's table that the leader had at led_at_ms */
+	/* When the leader last reported; initially, when the coordinator started. */
 	uint64_t led_at_ms;
 	uint64_t led_version; /* version of the leader's cluster table at that report */
 	uint64_t commit, last;

@@ -180,7 +180,7 @@ void sh_feed_fail_gone(struct sh_feed_request *request, uint32_t shard);
 /* Records that the request wants a shard that is not on this node, or whose local log ends before
  * the request's position. */
 void sh_feed_note_remote(struct sh_feed_request *request, uint32_t shard);
-/* Continues the request after another node has responded with its share of the page's events. */
+/* Reads the shards noted by sh_feed_note_remote at other nodes, then continues the request. */
 void sh_feed_read_remote(struct sh_feed_request *request);
 /* Continues the request after another node has responded to a part: a read of some of the request's
  * shards at that node. */

@@ -150,9 +150,7 @@ bool sh_node_restart(struct sh_node *node, const char *why);
 uint64_t sh_node_random(void);
 
 /* ---- node_calls.c ---- */
-/* Resumes a command after positional.h has checked it. An old process manager numbers its commands
- * in the order of sending, and the check compares each command with the one that was stored earlier
- * under its number. */
+/* Completes a call that was not counted as in flight: runs its `done`. */
 void sh_node_return(struct ac_call *call);
 /* Resumes a command from a process manager that numbers its commands in the order of sending, once
  * positional.h has compared it with the command that was stored earlier under the same number. */
@@ -186,8 +184,7 @@ void sh_node_answer_catalog(struct sh_node *node, struct ac_call *call);
 /* Sets the admission state. Queued calls are submitted if it becomes OPEN, and rejected with `why`
  * if it becomes CLOSED. */
 void sh_admission_set(struct sh_node *node, enum sh_admission_state state, const char *why);
-/* Writes the id by which other nodes know this node while it has no data, and so no node id: its
- * public identity with TLS, and otherwise its join key. */
+/* Queues or rejects a list of calls that arrives while admission is not open. */
 void sh_admission_take(struct sh_node *node, struct ac_call *chain);
 /* Writes the key by which other nodes know this node before it has data and a node id: its public
  * TLS identity if it has one, and otherwise its join key. */

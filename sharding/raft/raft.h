@@ -223,7 +223,7 @@ struct sh_raft_peer { /* The leader's view of one member's replication progress.
 	uint8_t state;
 	bool probing; /* in state PROBE: a probe is in flight */
 	bool offered; /* an APPEND for this peer waits in the output queue */
-	/* The peer's last response said that it is not ready to lead (sh_raft_set_behind). */
+	/* Sending is paused until sh_raft_resume: the peer's next records are not in memory. */
 	bool held;
 	bool behind; /* the peer's last response had SH_FLAG_BEHIND (sh_raft_set_behind) */
 	/* The peer's last response asked for prompt notice of commits, because a feed reader there

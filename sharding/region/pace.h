@@ -19,8 +19,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* If one catch-up read of the log (a piece) finishes within this many ms, the node has spare
- * capacity. */
+/* Base rate of catch-up reads in bytes per second, on top of what commands write. */
 #define SH_PACE_BYTES   (5u * 1024u * 1024u)
 /* If a piece (one catch-up read of a log) takes at most this many ms, the node has spare
  * capacity. */

@@ -84,7 +84,7 @@ struct sh_region_options {
 	void (*addresses)(void *arg, const char **rpc, const char **peer);
 
 	/* ---- callbacks, which run on the region's thread ---- */
-	/* Reports that records were committed during this iteration of the event loop. */
+	/* Reports that a write to the store failed. Called at most once per region. */
 	void (*failed)(void *arg, rt_err err);
 	/* Reports that records were committed during this loop turn. */
 	void (*progressed)(void *arg);

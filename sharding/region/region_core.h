@@ -65,7 +65,7 @@ struct sh_calls {
 	bool sweeping;
 };
 void sh_calls_open(struct sh_calls *calls);
-/* Queues a call to be routed again at the end of this iteration of the thread's event loop. */
+/* Passes a call to its entity, forwards it to the leader, or holds it. */
 void sh_calls_route(struct sh_region *region, struct ac_call *call);
 /* Queues a call to be routed again at the end of this iteration of the thread's event loop. */
 void sh_calls_again(struct sh_region *region, struct ac_call *call);
@@ -206,8 +206,7 @@ struct sh_serve {
 	/* the indexer is catching up: records that are not in memory are being read from disk for
 	 * it */
 	bool catching;
-	/* incremented whenever the shard's deduplication filter must be reloaded from the stored
-	 * command ids */
+	/* The term in which this node campaigned because of a leadership transfer. */
 	uint64_t transfer_term;
 	uint32_t dedupe_epoch; /* incremented whenever the stored command ids must be reloaded */
 	/* the value of dedupe_epoch when `catchup` began to read records for the indexer */
@@ -351,8 +350,7 @@ void sh_transfer_hold_off(struct sh_group *group);
 /* Returns true while a leadership transfer waits for the transactions that began in the group to
  * respond to their callers. Until then the group still serves the parts of transactions. */
 bool sh_transfer_awaits_callers(const struct sh_group *group);
-/* Advances or abandons the leadership transfers in progress. Runs at the end of each iteration of
- * the thread's loop. */
+/* Ends the group's transfer, because the group is no longer served here. */
 void sh_transfer_end(struct sh_group *group);
 /* Advances or abandons the leadership transfers in progress, at the end of each iteration of the
  * thread's loop. */
@@ -527,8 +525,7 @@ RT_NODISCARD rt_err sh_coord_open(struct sh_region *region);
 void sh_coord_lead(struct sh_group *group);
 void sh_coord_follow(struct sh_group *group);
 void sh_coord_report(struct sh_region *region, uint64_t from, struct rt_bytes report);
-/* Call it with each completed call. Notifies the coordinator if that call wrote events to an entity
- * of the meta group. */
+/* Serves a call of kind CLUSTER on the leader of the meta group. */
 void sh_coord_call(struct sh_region *region, struct ac_call *call);
 /* Tells the coordinator if a completed call has changed the meta group's entities. */
 void sh_coord_answered(struct sh_region *region, const struct ac_call *call);

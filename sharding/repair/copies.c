@@ -55,7 +55,7 @@ struct sh_copies {
 	 * sh_copies_export uses it */
 	uint64_t exported;
 
-	/* `progress` of this node's stamp (timelines.h), as last sent to the peers */
+	/* Only shard thread 0 uses these fields. */
 	struct rt_timer timer;
 	uint64_t told_ms;
 	/* the store's progress counter (timelines.h) as last sent to the peers */

@@ -50,9 +50,7 @@ struct sh_identity {
 	uint32_t feature_level; /* the highest feature level that the node's build supports */
 	/* URLs for clients and for other nodes; if peer is NULL, the bound URL is used. */
 	const char *rpc, *peer;
-	/* The last progress of the receiver's store that the sender remembers (port->recall), by
-	 * which the receiver detects that it runs on an old copy of its data (copies.h). Printable
-	 * text, or empty. */
+	/* Public key that the remote node has proven to own; empty if it proved none. */
 	char identity[RT_IDENTITY_CHARS + 1];
 	/* The progress of the receiving node's store, as that node last reported it to the sender
 	 * (port->recall). It lets a node detect that it runs on an old copy of its data (copies.h).
@@ -100,8 +98,7 @@ struct sh_transport_port {
 	/* Reports that a node of another cluster dialled this address, expecting its own node
 	 * `target`. May be NULL. */
 	void (*foreign)(void *arg, const struct sh_identity *who, uint64_t target);
-	/* Writes the stamp last received from `node`, which says how far that node's store had come
-	 * (copies.h). It is sent back in the handshake (hello or welcome). May be NULL. */
+	/* Runs every SH_RELAY_TICK_MS, once the transport knows another node. May be NULL. */
 	void (*tick)(void *arg);
 	/* Writes the stamp that `node` last sent to this node, which says how far its store had
 	 * come (copies.h). The handshake returns the stamp to `node`. May be NULL. */

@@ -27,9 +27,7 @@ struct sh_wire {
 	/* Like `send`, for a frame that is worth compressing. May be NULL. */
 	rt_err (*send_compressed)(
 		void *arg, uint64_t node, enum sh_lane lane, struct rt_bytes frame);
-	/* `via` returns the node that relays frames to `node`, or 0 if the direct connection is not
-	 * broken. `relays` returns true if other nodes reach each other through this node
-	 * (relay.h). Both callbacks may be NULL. */
+	/* Returns true if the node is connected, so that a frame could reach it. */
 	bool (*up)(void *arg, uint64_t node);
 	/* `via` returns the node that relays frames to `node`, or 0 if the direct connection is not
 	 * broken. `relays` returns true if other nodes reach each other through this node

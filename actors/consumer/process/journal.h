@@ -106,8 +106,7 @@ void ac_journal_write(struct ac_journal *journal, enum ac_slot_kind kind, uint32
  * queued. */
 bool ac_journal_flush(struct ac_journal *journal);
 
-/* Returns the first slot that the journal's owner has not matched yet (`claim` is 0), and whose
- * entry matches `entry` at least as well as `likeness`. Returns -1 if there is none. */
+/* Fails the call with UNAVAILABLE, and the reason why the last read or write failed. */
 void ac_journal_fail_call(const struct ac_journal *journal, struct ac_call *call);
 /* Returns the first unclaimed slot whose stored entry resembles `entry` at least to the degree
  * `likeness` (similar, or the same). Returns -1 if there is none. */

@@ -46,10 +46,8 @@ void ac_projection_print_status(struct ac_projection_runner *runner,
 	struct ac_projection_source *source, struct pr_buffer *out);
 /* Appends the sizes of a view's generations as JSON members. */
 void ac_projection_put_sizes(struct pr_buffer *out, const struct ps_view_sizes *sizes);
-/* Appends the JSON members `forgets` and `changes`, which say whether the projection handles
- * notices of deleted entities and of changed events, and `types`. The first two are false if the
- * view has skipped such a notice, so that a removal reports that the view may still hold the
- * data. */
+/* Appends the JSON members ,"lagEvents":N,"lagMs":N. Both are null if `known` is false; lagMs alone
+ * is null if ms is UINT64_MAX. */
 void ac_projection_put_lag(struct pr_buffer *out, bool known, uint64_t events, uint64_t ms);
 /* Appends the JSON members `forgets` (the projection handles $Deleted), `changes` (it handles
  * $Changed) and `types`. The first two are false if the view has skipped such an event, so that a

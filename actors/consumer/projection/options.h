@@ -22,8 +22,7 @@ struct ac_projections_options {
 	/* A hash of the host name and the data directory, by which a node recognizes the views that
 	 * it wrote itself. */
 	uint64_t home;
-	/* A view created before this Unix time is suspect: it may have applied a log record that
-	 * the scrub found to be wrong on this node. */
+	/* True if the views are stored inside the node's data directory. */
 	bool is_private;
 	/* A view created before this Unix time may have applied a bad log record: one that, as the
 	 * scrub found, differed on this node from the other replicas. */

@@ -13,8 +13,7 @@
 
 #define SHARE_TTL_MS    10000u
 #define SHARE_EVERY_MS  2000u
-/* The setting "hold" makes one instance the view's only writer for a minute. A hold that ends this
- * far ahead or more is ignored, because a clock was set back. Ten minutes allow for clock skew. */
+/* renewal interval while other instances have yet to give up shards */
 #define SHARE_UNEVEN_MS 250u
 /* The view's setting "hold" keeps other instances out until a given time. A time this far ahead is
  * ignored. The limit is ten times the length of a hold, to allow for clock skew. */

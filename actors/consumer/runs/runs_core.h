@@ -192,8 +192,7 @@ void ac_op_set_content(struct ac_op *op, const Troupe__Rows__Op *row);
 /* Releases what a finished operation has left elsewhere, once its outcome is committed: a step's
  * attempt in its worker, or a wait's watch in the shard of the awaited entity. */
 void ac_op_clean_up(struct ac_op *op);
-/* Marks the operation as needing to be written. If `gates` is true, it is written at once, and the
- * operation makes no progress until that write is committed. */
+/* Appends the operation to the run's operations in memory. */
 void ac_op_append(struct ac_run *run, struct ac_op *op);
 /* Marks the operation as needing to be written to the log. If `gates` is true, it is written at
  * once, and the operation makes no progress until that write is committed. */

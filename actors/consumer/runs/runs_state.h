@@ -202,8 +202,7 @@ struct ac_run {
 	uint64_t stored_due_ms;
 	/* while the run has unwritten changes: the latest time at which to write them */
 	uint64_t write_ms;
-	/* operations below this index are stored in rows of their own, later ones inside the run's
-	 * row */
+	/* Log offsets: of the run's last write, and of the record whose commit it waits for. */
 	uint64_t written, awaited;
 	/* The operations below this index are stored in rows of their own, and the others inside
 	 * the run's main row. */

@@ -19,7 +19,7 @@ enum stage {
 	RELEASING, /* releases the note's old subject, outside a transaction */
 	/* completes another, interrupted change that has reserved the note's new subject */
 	FINISHING,
-	UNDOING /* completes an earlier, interrupted change that has reserved the new subject */
+	UNDOING /* releases the reservation of that interrupted change */
 };
 
 struct change {

@@ -27,7 +27,7 @@ struct ac_registry;
 struct td_auth_options {
 	bool required;    /* if false, a caller without a token may do everything */
 	const char *node; /* this node's name in the audit log; copied */
-	/* the client for calls to the cluster; pass it filled in, but not yet opened */
+	/* Used to look up the names of process managers; may be NULL. */
 	const struct ac_registry *registry;
 	struct td_client client; /* not open yet */
 };

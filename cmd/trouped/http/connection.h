@@ -61,8 +61,7 @@ struct td_http_conn {
 	struct td_http_server *server;
 	struct td_request *request; /* NULL between requests */
 	struct td_auth_state auth_state;
-	/* Consecutive "light" requests, including the current one: those that a shard thread may
-	 * serve (http_core.h). */
+	/* The token whose fair share the connection counts against, or NULL. */
 	struct td_principal *owner;
 	enum td_http_conn_state state;
 	/* consecutive "light" requests (those that a shard thread may serve), including the current

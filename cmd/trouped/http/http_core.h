@@ -25,8 +25,8 @@
 #include "runtime/base/container.h"
 #include "runtime/base/random.h"
 
-/* The largest request body, and the largest result of a call, that a shard thread converts for
- * HTTP. Larger ones are left to the loop that accepts connections. */
+/* The memory limit, in bytes, for all buffered request bodies, and separately for all unsent
+ * responses. */
 #define TD_HELD_MAX    (rt_budget(RT_BUDGET_HTTP) / 2)
 /* The largest request body, and the largest result of a call, that a shard thread converts. */
 #define TD_LIGHT_BYTES (16u * 1024u)

@@ -185,8 +185,8 @@ void td_net_close(struct td_net *net);
 void td_net_done(struct td_net *net);
 
 /* ---- acceptor.c; on the accept loop ---- */
-/* Counts the connection against the connection limit that `slot` selects, even if that exceeds the
- * limit. On a shard thread, neither the old nor the new `slot` may be TD_SLOT_OVERFLOW. */
+/* Admits the connection if the server is below its limit, or can get there by evicting an
+ * unauthenticated connection. Returns false otherwise. */
 bool td_net_admit(struct td_net_conn *conn);
 /* Changes the limit that the connection counts against to `slot`, even if that limit is reached. On
  * a shard thread, neither the old nor the new value may be TD_SLOT_OVERFLOW. */
