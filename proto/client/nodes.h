@@ -71,8 +71,8 @@ struct pr_node {
 	 * keeps going silent. */
 	uint32_t doublings;
 	uint64_t silent_at_ms; /* when the node was last found silent; 0 if never */
-	/* Ticks for which the client still prefers other nodes, because the connection to this node
-	 * broke or is being dialled. */
+	/* Ticks for which the client still prefers other nodes, because this node's connection
+	 * broke, it failed a request, or it is a directly dialled leader that has no route. */
 	uint32_t doubt_ticks;
 	struct pr_node *ping_next; /* next in the list of nodes to ping */
 	enum pr_ping ping;

@@ -19,7 +19,7 @@ struct kept_entity {
 };
 
 struct keeping {
-	struct sh_meta_log *log; /* NULL in the first pass, which only measures */
+	struct sh_meta_log *log; /* NULL in the first pass, which decides what to keep */
 	uint64_t trail_bytes;    /* bytes of the audit log that are still to be visited */
 	uint64_t trail_bytes_max;
 	struct ps_pid_table entities;
