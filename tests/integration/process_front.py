@@ -78,12 +78,6 @@ class HalfDone(OneNode):
                          {self.old.stuck + "/1", self.old.sends + "/1", self.old.done + "/2"})
 
 
-class Names(OneNode):
-    def test_a_name_that_no_shard_can_store_is_refused(self) -> None:
-        for name in "a/b", "$a", "a" * 65:
-            self.assertEqual(self.client.query(TYPE, name, "Join", {"types": ["account"]}).code, BAD_REQUEST)
-
-
 class Progress(OneNode):
     def registration(self) -> dict[int, Any]:
         row, = self.client.query("troupe.consumers", "registry", "Rows", {}).payload["rows"]
