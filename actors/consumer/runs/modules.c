@@ -185,6 +185,7 @@ void ac_modules_init(struct ac_runs *runs)
 		count++;
 	}
 	runs->modules = RT_MUST(calloc(count + 1, sizeof(*runs->modules)));
+	runs->module_count = 0;
 	for (uint32_t i = 0; (process = ac_process_at(registry, i)) != NULL; i++) {
 		/* If two process managers share a name, only the first can run; the registry has
 		 * already warned of that. */
