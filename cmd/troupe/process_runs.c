@@ -223,18 +223,18 @@ json_t *tr_runs_that_differ(const struct tr_options *options, const char *name)
 
 /* ---- troupe process runs ---- */
 
+#define NOT_A_NAME                                                                              \
+	"expected the name of a process manager, found \"%s\"; write NAME SHARD:OFFSET for an " \
+	"event, or --entity TYPE/ID"
+
 /* Fills the call from the command line. Prints an error and returns false if that is invalid. */
 static bool runs_read_filters(struct runs_call *call)
 {
 	const struct tr_options *options = call->options;
 	const char *state = options->runs.state;
 	struct tr_entity entity;
-	if (options->word_count > 0 &&
-		(options->words[0][0] == '\0' || strpbrk(options->words[0], ":/") != NULL)) {
-		return TR_FAIL(false,
-			"expected the name of a process manager, found \"%s\"; write NAME "
-			"SHARD:OFFSET for an event, or --entity TYPE/ID",
-			options->words[0]);
+	if (options->word_count > 0 && options->words[0][0] == '\0') {
+		return TR_FAIL(false, NOT_A_NAME, options->words[0]);
 	}
 	if (options->word_count > 1 && !runs_call_select(call, options->words[1])) {
 		return false;
@@ -286,6 +286,9 @@ static enum tr_exit runs_check_name(const struct tr_options *options)
 						 options->words[0]);
 		}
 		json_decref(listing);
+		if (!known && strpbrk(options->words[0], ":/") != NULL) {
+			return TR_FAIL(TR_USAGE, NOT_A_NAME, options->words[0]);
+		}
 		if (!known && !runs_is_in_nodes(options, options->words[0])) {
 			return TR_FAIL(TR_USAGE,
 				"no worker has joined as the process manager \"%s\"; see troupe "

@@ -438,6 +438,8 @@ class Processes(OneNode):
         self.restart()
         self.assertEqual(sorted(runs(type="account", id="eve")), [(name, "eve") for name in sorted(odd)])
         for name in odd:
+            shown = subprocess.run([troupe(), "process", "runs", name, "--url", self.node.url], capture_output=True)
+            self.assertIn(b"no stock", shown.stdout, shown.stderr)
             self.assertEqual((runs(process=name), runs(process=name, type="account", id="eve")), ([(name, "eve")],) * 2)
         self.assertEqual(self.node.terminate(), 0)
         subprocess.run([troupe(), "cluster", "recover", self.node.data, "--accept-loss"], check=True,
