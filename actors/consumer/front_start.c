@@ -154,16 +154,17 @@ static bool start_has_handled(const struct ac_consumer *consumer, const struct a
 	return handled;
 }
 
-/* Returns true if the worker with this name, label and code also runs `original`, the process
- * manager that the new name may be a renaming of. */
-static bool start_is_beside(
-	const struct ac_survey *original, const char *name, const char *label, const char *code)
+/* Returns true if the worker with this name, label, code and instance also runs `original`, the
+ * process manager that the new name may be a renaming of. Older nodes report no instance. */
+static bool start_is_beside(const struct ac_survey *original, const char *name, const char *label,
+	const char *code, uint64_t instance)
 {
 	struct ac_survey_cursor cursor = {0};
 	const Troupe__Runs__WorkerStatus *worker;
 	while ((worker = ac_survey_next_worker(original, &cursor)) != NULL) {
 		if (name[0] != '\0' && strcmp(worker->name, name) == 0 &&
-			strcmp(worker->label, label) == 0 && strcmp(worker->code, code) == 0) {
+			strcmp(worker->label, label) == 0 && strcmp(worker->code, code) == 0 &&
+			(instance == 0 || worker->instance == 0 || worker->instance == instance)) {
 			return true;
 		}
 	}
@@ -181,7 +182,7 @@ static void start_check_copy(struct ac_consumer *consumer, const struct ac_consu
 		return;
 	}
 	if (original != NULL && start_has_handled(consumer, original) &&
-		!start_is_beside(original, join->worker, join->label, join->code)) {
+		!start_is_beside(original, join->worker, join->label, join->code, join->instance)) {
 		uint64_t patience_ms = (waiter->deadline_ms - waiter->began_ms) / 2;
 		if (ac_consumers_now_ms(consumer->host) - waiter->began_ms >=
 			(patience_ms < BESIDE_MS ? patience_ms : BESIDE_MS)) {
@@ -214,7 +215,8 @@ static void start_review_copy(struct ac_consumer *consumer)
 		start_watch(consumer, consumer->entry->copy_of);
 	}
 	while ((worker = ac_survey_next_worker(front->survey, &cursor)) != NULL) {
-		if (start_is_beside(front->original, worker->name, worker->label, worker->code)) {
+		if (start_is_beside(front->original, worker->name, worker->label, worker->code,
+			    worker->instance)) {
 			start_set_copy_of(consumer, "");
 			return;
 		}

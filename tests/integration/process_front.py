@@ -200,6 +200,15 @@ class Copies(OneNode):
         self.worker("shipp", code="a", worker="new")
         self.assert_handles(late, "ann", "bob")
 
+    def test_a_killed_worker_of_the_same_name_does_not_count_as_running_both(self) -> None:
+        old, opened = self.worker("shipp", code="a", instance=1), self.open("ann")
+        old.report(*old.take())
+        until(self, lambda: self.saved("shipp", opened))
+        self.worker("twin", code="a", instance=1)
+        self.assertEqual(self.listed("twin")[0]["state"], "running")
+        self.assertEqual(self.worker(code="a", instance=2).poll()["deliveries"], [])
+        self.assertEqual(self.listed("ship")[0]["state"], "needs start")
+
 
 class Relay(OneNode):
     def test_a_command_with_a_relayed_id_gets_no_entry_in_the_old_journal(self) -> None:

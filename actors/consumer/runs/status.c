@@ -123,6 +123,7 @@ static void sum_add_worker(struct sum *sum, const struct ac_run_session *session
 	worker->name = session->join->worker;
 	worker->code = session->join->code;
 	worker->label = session->join->label;
+	worker->instance = session->join->instance;
 	worker->version = session->join->version;
 	worker->lease_ms = session->join->lease_ms;
 	worker->release = session->release;

@@ -2,6 +2,7 @@
  * (work.h). */
 #include <sys/mman.h>
 #include <sys/prctl.h>
+#include <sys/random.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -315,6 +316,7 @@ enum tr_exit tr_work(const struct tr_options *options)
 	struct rt_errinfo info = {0};
 	struct pr_buffer said = {0};
 	enum tr_exit code = TR_USAGE;
+	RT_ASSERT(getrandom(&work.instance, sizeof(work.instance), 0) == sizeof(work.instance));
 	work.shared = mmap(NULL, sizeof(*work.shared), PROT_READ | PROT_WRITE,
 		MAP_SHARED | MAP_ANONYMOUS, -1, 0);
 	RT_ASSERT(work.shared != MAP_FAILED);

@@ -172,6 +172,7 @@ static uint64_t consumer_join(struct consumer *consumer)
 	join.code = consumer->code;
 	join.likeness = consumer->likeness;
 	join.worker = (char *)(uintptr_t)managers.work->name;
+	join.instance = managers.work->instance;
 	join.label = getenv("TROUPE_RELEASE"); /* NOLINT(concurrency-mt-unsafe): nobody sets any */
 	join.lease_ms = managers.work->turn_timeout_ms;
 	join.replaces = *consumer->last_session;

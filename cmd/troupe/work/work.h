@@ -62,7 +62,8 @@ struct tr_work {
 	bool rehearsal;
 	struct tr_shared *shared;
 	pid_t parent;
-	sigset_t stops; /* SIGTERM and SIGINT */
+	uint64_t instance; /* Join.instance in consumers.proto */
+	sigset_t stops;    /* SIGTERM and SIGINT */
 	bool restarted; /* true if a child process has exited before, so this start is a restart */
 };
 

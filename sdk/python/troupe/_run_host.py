@@ -3,6 +3,7 @@ from __future__ import annotations
 
 import inspect
 import logging
+import secrets
 from pathlib import Path
 from typing import Any
 
@@ -20,6 +21,7 @@ from ._results import Stored
 log = logging.getLogger("troupe")
 _SEND_SECONDS = 7  # The node says after 5 s why no worker takes a command.
 _LOGGED_MAX = 1000
+_INSTANCE = secrets.randbits(48)  # Tells this program from a killed one with the same worker name.
 
 
 class Host:
@@ -32,7 +34,8 @@ class Host:
                             + wire.number(4, process.version) + start_fields(process._start or "beginning")
                             + wire.text(5, f"{Path(function.__code__.co_filename).name}:{function.__name__}")
                             + wire.text(6, digest(process._function).hex()[:32])
-                            + wire.number(29, 1) + wire.number(30, process._start == "beginning"))
+                            + wire.number(29, 1) + wire.number(30, process._start == "beginning")
+                            + wire.number(32, _INSTANCE))
 
     async def send(self, request: CommandRequest, command_id: bytes, event: Stored[Any]) -> Any:
         """Sends a command from this worker, on behalf of `event`."""

@@ -20,6 +20,8 @@ const STEP_DRAIN_MS = 30_000;
 /** How long it then waits for a result to be committed, and for aborted steps to return. */
 const LAST_MS = 1000;
 const CHECK_MS = 10;
+/** Tells this program from a killed one with the same worker name. */
+const INSTANCE = randomBytes(6).readUIntLE(0, 6);
 /** One Open usually covers many shards, so the next waits this long for it. */
 const OPEN_WAIT_MS = 100;
 const ENDED_SENT = 64;
@@ -192,7 +194,8 @@ export class RunConsumer extends Consumer {
     join.bytes(3, tag).number(4, options.version).bytes(6, this.#code);
     return writeStart(join, options.start)
       .number(29, true)
-      .number(30, options.start === "beginning");
+      .number(30, options.start === "beginning")
+      .number(32, INSTANCE);
   }
 
   protected override sessionless(join: Buffer, response: Buffer): ((signal: AbortSignal) => Promise<void>) | undefined {
