@@ -21,7 +21,7 @@ const STEP_DRAIN_MS = 30_000;
 const LAST_MS = 1000;
 const CHECK_MS = 10;
 /** Tells this program from a killed one with the same worker name. */
-const INSTANCE = randomBytes(6).readUIntLE(0, 6);
+const INSTANCE = randomBytes(4).readUInt32BE(0);
 /** One Open usually covers many shards, so the next waits this long for it. */
 const OPEN_WAIT_MS = 100;
 const ENDED_SENT = 64;
