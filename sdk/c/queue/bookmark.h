@@ -19,7 +19,7 @@
 #define PR_BOOKMARK_MARKS 16u
 
 struct pr_mark {
-	/* The time by which all events up to `position` were sent, on a clock that stands still
+	/* The time by which all events up to `position` were sent, on a clock that is paused
 	 * while no sender is running. */
 	uint64_t time_ms;
 	char *position;
