@@ -21,7 +21,6 @@ import time
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 MEMORY_MB = {False: 800, True: 3000}
-SECONDS = {False: 240, True: 900}
 
 # Bounds in CI, bounds of --long, planted faults.
 MODELS = {
@@ -40,9 +39,9 @@ MODELS = {
 }
 
 
-def call(command, folder, seconds=120):
-    done = subprocess.run(command, cwd=folder, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-                          timeout=seconds, text=True, check=False)
+def call(command, folder):
+    """Sets no timeout, because this stage runs at the lowest priority. MEMORY_MB bounds each search."""
+    done = subprocess.run(command, cwd=folder, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
     return done.stdout
 
 
@@ -67,11 +66,9 @@ def verify(model, defines, expected, long):
         build += call(["gcc", "-O2" if expected == "holds" else "-Og", "-w", "-DSAFETY", "-DCOLLAPSE", "-DNOREDUCE",
                        "-DMEMLIM=%d" % MEMORY_MB[long], "-o", "pan", "pan.c"], folder)
         try:
-            out = call(["./pan", "-m40000"], folder, SECONDS[long])
+            out = call(["./pan", "-m40000"], folder)
         except FileNotFoundError:
             return "does not build", "", build.splitlines()
-        except subprocess.TimeoutExpired:
-            return "out of time", "", []
         line = "%10d states, depth %5d, %4.0f MB, %5.1f s" % (
             number(out, r"^\s*(\S+) states, stored"), number(out, r"depth reached (\d+)"),
             number(out, r"(\S+)\s+total actual memory"), time.monotonic() - began)
