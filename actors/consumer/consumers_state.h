@@ -141,6 +141,7 @@ struct ac_consumer_session {
 
 	struct ac_call *poll;
 	uint64_t poll_until_ms, lease_until_ms;
+	uint64_t called_ms; /* when the worker's last call arrived */
 	/* The last response to a Poll that had a number, kept until the next Poll confirms its
 	 * receipt. */
 	struct rt_bytes work;

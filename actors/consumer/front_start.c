@@ -155,16 +155,22 @@ static bool start_has_handled(const struct ac_consumer *consumer, const struct a
 }
 
 /* Returns true if the worker with this name, label, code and instance also runs `original`, the
- * process manager that the new name may be a renaming of. Older nodes report no instance. */
+ * process manager that the new name may be a renaming of. A killed worker of the same name stays
+ * listed until its lease ends. Older packages send no instance that would tell the two apart, so
+ * the original's worker must then have been alive at some time in `alive`. */
 static bool start_is_beside(const struct ac_survey *original, const char *name, const char *label,
-	const char *code, uint64_t instance)
+	const char *code, uint64_t instance, struct ac_period alive)
 {
 	struct ac_survey_cursor cursor = {0};
 	const Troupe__Runs__WorkerStatus *worker;
 	while ((worker = ac_survey_next_worker(original, &cursor)) != NULL) {
-		if (name[0] != '\0' && strcmp(worker->name, name) == 0 &&
-			strcmp(worker->label, label) == 0 && strcmp(worker->code, code) == 0 &&
-			(instance == 0 || worker->instance == 0 || worker->instance == instance)) {
+		const struct ac_period other = ac_survey_alive(original, &cursor);
+		const bool is_same =
+			instance != 0 && worker->instance != 0
+				? worker->instance == instance
+				: other.to_ms > alive.from_ms && alive.to_ms > other.from_ms;
+		if (is_same && name[0] != '\0' && strcmp(worker->name, name) == 0 &&
+			strcmp(worker->label, label) == 0 && strcmp(worker->code, code) == 0) {
 			return true;
 		}
 	}
@@ -182,7 +188,8 @@ static void start_check_copy(struct ac_consumer *consumer, const struct ac_consu
 		return;
 	}
 	if (original != NULL && start_has_handled(consumer, original) &&
-		!start_is_beside(original, join->worker, join->label, join->code, join->instance)) {
+		!start_is_beside(original, join->worker, join->label, join->code, join->instance,
+			(struct ac_period){waiter->began_ms, UINT64_MAX})) {
 		uint64_t patience_ms = (waiter->deadline_ms - waiter->began_ms) / 2;
 		if (ac_consumers_now_ms(consumer->host) - waiter->began_ms >=
 			(patience_ms < BESIDE_MS ? patience_ms : BESIDE_MS)) {
@@ -216,7 +223,7 @@ static void start_review_copy(struct ac_consumer *consumer)
 	}
 	while ((worker = ac_survey_next_worker(front->survey, &cursor)) != NULL) {
 		if (start_is_beside(front->original, worker->name, worker->label, worker->code,
-			    worker->instance)) {
+			    worker->instance, ac_survey_alive(front->survey, &cursor))) {
 			start_set_copy_of(consumer, "");
 			return;
 		}

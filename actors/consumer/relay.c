@@ -145,6 +145,7 @@ static void link_poll(struct ac_relay_link *link)
 	poll.session = link->session;
 	poll.received = link->received;
 	poll.wait_ms = POLL_MS;
+	poll.silent_ms = relay_now_ms(link->relay) - link->relay->session->called_ms;
 	const struct pr_call in = {.name = rt_bytes_str("Poll"),
 		.payload = pr_pack(&poll.base),
 		.timeout_ms = CALL_MS};

@@ -104,6 +104,9 @@ struct ac_consumer_session *ac_consumer_session_find(struct ac_consumer_waiter *
 	if (session == NULL) {
 		(void)session_fail_ended(waiter->call);
 	} else {
+		if (waiter->began_ms > session->called_ms) {
+			session->called_ms = waiter->began_ms;
+		}
 		ac_consumer_touch(session->consumer);
 	}
 	return session;
@@ -197,6 +200,7 @@ static struct ac_consumer_session *session_new(
 	session->consumer = consumer;
 	session->join = join;
 	session->release = release;
+	session->called_ms = waiter->began_ms;
 	session->verify = true;
 	session->id = rt_random_next(&consumer->host->random) >> (64 - SESSION_BITS) | 1;
 	session->by = rt_bytes_dup(in->by);

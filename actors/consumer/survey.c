@@ -129,6 +129,8 @@ static void survey_take_status(void *owner, const struct ac_call *call)
 		}
 	}
 	asked->status = status;
+	asked->status_asked_ms = asked->asked_ms;
+	asked->status_heard_ms = ac_consumers_now_ms(survey->host);
 	if (asked->heard < asked->asked) {
 		survey_drop_status(asked);
 		survey_fail(asked);
@@ -165,6 +167,7 @@ static void survey_ask(struct ac_survey *survey, uint32_t index)
 	ask.process = survey->name;
 	ask.reload = shard->heard < survey->reload;
 	shard->asked = survey->host->surveys;
+	shard->asked_ms = ac_consumers_now_ms(survey->host);
 	shard->via = index;
 	const struct pr_call in = {.kind = TROUPE__KIND__KIND_QUERY,
 		.name = rt_bytes_str("Status"),
@@ -265,6 +268,22 @@ const Troupe__Runs__WorkerStatus *ac_survey_next_worker(
 		}
 	}
 	return NULL;
+}
+
+struct ac_period ac_survey_alive(
+	const struct ac_survey *survey, const struct ac_survey_cursor *cursor)
+{
+	const struct ac_survey_source *source = &survey->shards[cursor->shard];
+	const Troupe__Runs__WorkerStatus *worker = source->status->workers[cursor->index - 1];
+	struct ac_period alive = {0};
+	/* The engine has measured both times between the request and the response. */
+	if (worker->age_ms != 0 && worker->age_ms < source->status_heard_ms) {
+		alive.from_ms = source->status_heard_ms - worker->age_ms;
+	}
+	if (worker->silent_ms < source->status_asked_ms) {
+		alive.to_ms = source->status_asked_ms - worker->silent_ms;
+	}
+	return alive;
 }
 
 const Troupe__Runs__WorkerStatus *ac_survey_any_worker(const struct ac_survey *survey)

@@ -29,6 +29,8 @@ struct ac_survey_source {
 	/* The last response, which covers all shards of a thread. NULL unless `via` is this
 	 * shard. */
 	Troupe__Runs__Status *status;
+	/* when the last request was sent, and when `status` was requested and received */
+	uint64_t asked_ms, status_asked_ms, status_heard_ms;
 	/* These two offsets and the next two flags are copied from the shard's last ShardStatus
 	 * message; proto/runs.proto explains them. */
 	uint64_t reached, checkpoint;
@@ -93,6 +95,15 @@ struct ac_survey_cursor {
 };
 const Troupe__Runs__WorkerStatus *ac_survey_next_worker(
 	const struct ac_survey *survey, struct ac_survey_cursor *cursor);
+/* A period on the consumer service's clock. */
+struct ac_period {
+	uint64_t from_ms, to_ms;
+};
+/* Returns the period in which the worker that `cursor` has just yielded was certainly alive: from
+ * its first call to its last. An older node does not report that, so its workers count as alive
+ * until the request for its status. */
+struct ac_period ac_survey_alive(
+	const struct ac_survey *survey, const struct ac_survey_cursor *cursor);
 /* Returns any one of the workers, or NULL if there is none. */
 const Troupe__Runs__WorkerStatus *ac_survey_any_worker(const struct ac_survey *survey);
 

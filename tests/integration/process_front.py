@@ -191,10 +191,10 @@ class Copies(OneNode):
     def test_other_code_other_types_and_a_worker_that_runs_both_are_no_copies(self) -> None:
         self.worker("idle", code="b", types=["household"], worker="old").report(leave=True)
         late = self.rename()
-        self.worker("shipp", code="a", worker="both")
+        self.worker("shipp", code="a", worker="both", instance=1)
         for name, join in [("edited", {"code": "c"}), ("wider", {"code": "a", "types": []}),
                            ("unused", {"code": "b", "types": ["household"]}),
-                           ("beside", {"code": "a", "worker": "both"})]:
+                           ("beside", {"code": "a", "worker": "both", "instance": 1})]:
             self.worker(name, **join)
             self.assertEqual(self.listed(name)[0]["state"], "running", name)
         self.worker("shipp", code="a", worker="new")
@@ -208,6 +208,16 @@ class Copies(OneNode):
         self.assertEqual(self.listed("twin")[0]["state"], "running")
         self.assertEqual(self.worker(code="a", instance=2).poll()["deliveries"], [])
         self.assertEqual(self.listed("ship")[0]["state"], "needs start")
+
+    def test_without_an_instance_a_worker_runs_both_names_only_if_their_calls_overlap(self) -> None:
+        old, self.last = self.worker("shipp", code="a"), self.open("ann")
+        old.report(*old.take())
+        until(self, lambda: self.saved("shipp", self.last))
+        new = self.worker(code="a")
+        self.assertEqual(new.poll()["deliveries"], [])
+        self.assertEqual(self.listed("ship")[0]["state"], "needs start")
+        old.poll()
+        self.assert_handles(new, "ann")
 
 
 class Relay(OneNode):

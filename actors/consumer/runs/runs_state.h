@@ -394,6 +394,9 @@ struct ac_run_session {
 	uint64_t number, received;
 	struct ac_call *poll;
 	uint64_t poll_until_ms, heard_ms;
+	uint64_t opened_ms;
+	uint64_t
+		called_ms; /* when the worker last polled, or called its relay; 0 before any Poll */
 };
 
 /* ---- loads.c ---- */

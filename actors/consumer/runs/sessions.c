@@ -158,6 +158,7 @@ struct ac_run_session *ac_run_session_new(struct ac_manager *manager,
 		.by = rt_bytes_dup(in->by),
 		.permissions = rt_bytes_dup(in->position),
 		.release = open->release,
+		.opened_ms = ac_runs_now_ms(manager->runs),
 		.is_relayed = open->relayed,
 		.is_leaving = open->leaving,
 		.out.limit = SIZE_MAX / 2};
@@ -386,9 +387,10 @@ void ac_run_session_poll(struct ac_run_shard *shard, struct ac_call *call)
 	if (session->poll != NULL) {
 		run_session_answer_poll(session); /* The worker has abandoned its earlier poll. */
 	}
+	const uint64_t now_ms = ac_runs_now_ms(runs);
 	const uint32_t wait_ms = poll->wait_ms != 0 ? poll->wait_ms : POLL_MS;
-	const uint64_t until_ms =
-		ac_runs_now_ms(runs) + (wait_ms < POLL_MAX_MS ? wait_ms : POLL_MAX_MS);
+	const uint64_t until_ms = now_ms + (wait_ms < POLL_MAX_MS ? wait_ms : POLL_MAX_MS);
+	session->called_ms = poll->silent_ms < now_ms ? now_ms - poll->silent_ms : 0;
 	session->poll = call;
 	session->poll_until_ms = call->deadline_ms != 0 && call->deadline_ms < until_ms
 					 ? call->deadline_ms

@@ -124,6 +124,8 @@ static void sum_add_worker(struct sum *sum, const struct ac_run_session *session
 	worker->code = session->join->code;
 	worker->label = session->join->label;
 	worker->instance = session->join->instance;
+	worker->age_ms = ac_runs_now_ms(sum->runs) - session->opened_ms + 1;
+	worker->silent_ms = ac_runs_now_ms(sum->runs) - session->called_ms;
 	worker->version = session->join->version;
 	worker->lease_ms = session->join->lease_ms;
 	worker->release = session->release;
