@@ -5,6 +5,8 @@
 
 #include "actors/call/fair_share.h"
 #include "actors/consumer/consumers_core.h"
+#include "actors/consumer/process/processes.h"
+#include "actors/system/progress.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/clock_skip.h"
 
@@ -225,10 +227,46 @@ static bool claims_fill_share(const struct usage *usage)
 	       usage->own_bytes >= ac_fair_share(usage->own_bytes, usage->bytes, NEW_BYTES_MAX);
 }
 
+static bool claims_collide(const char *a, const char *b)
+{
+	return ac_process_key(a) == ac_process_key(b) && strcmp(a, b) != 0;
+}
+
+/* Returns the name of another process manager that would have the same command ids as `entry`,
+ * because the two names have the same hash. Returns NULL if there is none. */
+static const char *claims_find_collision(
+	const struct ac_consumers *host, const Troupe__Consumer__Registration *entry)
+{
+	const struct ac_consumer *own;
+	const struct troupe_process *process;
+	if (entry->projection) {
+		return NULL;
+	}
+	TAILQ_FOREACH (own, &host->consumers, in_host) {
+		if (!own->removed && !own->entry->projection &&
+			claims_collide(own->entry->name, entry->name)) {
+			return own->entry->name;
+		}
+	}
+	for (size_t i = 0; i < host->registry.other_count; i++) {
+		const Troupe__Consumer__Registration *other = host->registry.others[i];
+		if (!other->projection && claims_collide(other->name, entry->name)) {
+			return other->name;
+		}
+	}
+	for (uint32_t i = 0; (process = ac_process_at(host->options.registry, i)) != NULL; i++) {
+		if (claims_collide(process->name, entry->name)) {
+			return process->name;
+		}
+	}
+	return NULL;
+}
+
 bool ac_claims_fits(const struct ac_consumer *consumer)
 {
 	const struct usage usage = claims_usage(consumer->host, consumer->entry->by, consumer);
 	return !claims_are_full(&usage) && !claims_fill_share(&usage) &&
+	       claims_find_collision(consumer->host, consumer->entry) == NULL &&
 	       (!ac_consumer_is_outlet(consumer) || usage.outlets < AC_OUTLETS_MAX);
 }
 
@@ -319,11 +357,21 @@ static void claims_reject(const struct ac_consumer *consumer,
 		ac_newest_release(consumer->entry)->version + 1);
 }
 
-/* Fails the call and returns false if the registry, or the token's share of it, is full. */
+/* Fails the call and returns false if the registry, or the token's share of it, is full, or if a
+ * new process manager would get the command ids of another. */
 static bool claims_admit_new(const struct ac_consumers *host,
 	const Troupe__Consumer__Registration *key, struct ac_call *call)
 {
 	struct usage usage = claims_usage(host, key->by, NULL);
+	const char *other = claims_find_collision(host, key);
+	if (other != NULL) {
+		return !ac_consumers_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
+			"cannot add \"%s\": the name has the same hash as the process manager "
+			"\"%s\", "
+			"so the commands of one would count as repeats of the other's; choose "
+			"another name",
+			key->name, other);
+	}
 	if (claims_are_full(&usage)) {
 		return !ac_consumers_fail(call, TROUPE__CODE__CODE_TOO_LARGE,
 			"cannot add \"%s\": the registry is full with %u consumers; " REMOVE_ADVICE,

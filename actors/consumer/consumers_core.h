@@ -89,7 +89,8 @@ bool ac_handover_awaits(struct ac_consumers *host, const Troupe__Consumer__Regis
 void ac_handover_relay(struct ac_consumer_waiter *waiter);
 
 /* ---- claims.c ---- */
-/* Returns true if the limits of the registry, of its token and of outlets allow the consumer. */
+/* Returns true if the limits of the registry, of its token and of outlets allow the consumer, and
+ * if it would not share its command ids with another process manager. */
 bool ac_claims_fits(const struct ac_consumer *consumer);
 /* Returns true if the registry's limits leave space for this consumer beside all others. */
 uint32_t ac_claims_count_outlets(const struct ac_consumers *host);

@@ -454,6 +454,13 @@ class Processes(OneNode):
             worker.report(again)
             self.assertEqual(self.wait(name, stuck).code, OK)
 
+    def test_a_new_name_that_would_share_the_command_ids_of_another_is_rejected(self):
+        self.worker("ship_5108").report(leave=True)
+        with self.assertRaisesRegex(wire.CallFailed, "same hash as the process manager .*ship_5108"):
+            self.worker("ship_39677")
+        self.tell("ship_5108", "Remove")
+        self.worker("ship_39677")
+
     def halt_runs(self, name, *ids):
         worker = self.worker(name)
         opened = [self.open(id) for id in ids]
