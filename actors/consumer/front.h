@@ -93,7 +93,7 @@ void ac_front_start_run(struct ac_consumer *consumer);
 /* For a process manager with a new name: returns true once it has a start position, or is suspected
  * of being an existing process manager that was renamed. */
 bool ac_front_is_positioned(struct ac_consumer *consumer, struct ac_consumer_waiter *waiter);
-#define AC_FRONT_TEXT 1000u
+#define AC_FRONT_TEXT 2200u
 /* Explains that a process manager gets no events because it looks like a renamed one, and the fix.
  * Returns `out`. */
 char *ac_front_explain_copy(const struct ac_consumer *consumer, char out[AC_FRONT_TEXT]);

@@ -15,6 +15,7 @@
 #include "actors/consumer/front.h"
 #include "actors/entity/reply.h"
 #include "runtime/base/log.h"
+#include "runtime/base/shell.h"
 
 #define RETRY_MS  100u
 /* If a process manager joins with the same code as one of another name, it may have been renamed.
@@ -77,13 +78,14 @@ static void start_place(struct ac_consumer *consumer)
 char *ac_front_explain_copy(const struct ac_consumer *consumer, char out[AC_FRONT_TEXT])
 {
 	const char *name = consumer->entry->name, *original = consumer->entry->copy_of;
+	const char *word = RT_SHELL_QUOTE(name);
 	(void)snprintf(out, AC_FRONT_TEXT,
 		"%.128s gets no events yet: it has the code of the process manager %.128s, which "
 		"has handled events, and would handle them all again. If it was renamed, give it "
-		"its old name, or go on where that stopped: troupe process start %.128s --after "
-		"%.128s. Otherwise set its option start, or run: troupe process start %.128s now "
+		"its old name, or go on where that stopped: troupe process start %.520s --after "
+		"%.520s. Otherwise set its option start, or run: troupe process start %.520s now "
 		"(or beginning)",
-		name, original, name, original, name);
+		name, original, word, RT_SHELL_QUOTE(original), word);
 	return out;
 }
 
@@ -325,7 +327,7 @@ static bool start_refuse_after(struct ac_consumer_waiter *waiter, const struct a
 			"cannot start %s after %s: that has unfinished runs, which only its own "
 			"name can finish "
 			"(troupe process runs %s); run it until they have ended, or skip them",
-			waiter->name, old->name, old->name);
+			waiter->name, old->name, RT_SHELL_QUOTE(old->name));
 	}
 	return sum == 0 && ac_consumers_fail(waiter->call, TROUPE__CODE__CODE_NOT_FOUND,
 				   "cannot start %s: no process manager \"%s\" has progress; "

@@ -15,6 +15,7 @@
 #include "runtime/base/array.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/hash.h"
+#include "runtime/base/shell.h"
 #include "runtime/base/text.h"
 
 static uint64_t survey_ago_ms(const struct ac_plan *plan, uint64_t ms)
@@ -130,7 +131,8 @@ static void survey_count_awaited(
 	snprintf(plan->awaited_why, sizeof(plan->awaited_why),
 		"%.*s/%.*s: its events stay until a run has ended; `troupe process cancel %s "
 		"%" PRIu32 ":%" PRIu64 "` would end it now",
-		RT_BYTES_ARG(type), RT_BYTES_ARG(id), pin->process, pin->shard, pin->offset);
+		RT_BYTES_ARG(type), RT_BYTES_ARG(id), RT_SHELL_QUOTE(pin->process), pin->shard,
+		pin->offset);
 }
 
 /* Makes the entity's records below the offset `cut` removable, unless a consumer or a saga's run

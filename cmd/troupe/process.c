@@ -17,6 +17,7 @@
 #include "cmd/troupe/table.h"
 #include "cmd/troupe/watch.h"
 #include "proto/status_fields.h"
+#include "runtime/base/shell.h"
 
 #define PROCESSES_MAX 64u
 #define ONLY_PROCESS  "\"kind\":\"process\""
@@ -487,7 +488,7 @@ enum tr_exit tr_process_control(const struct tr_options *options)
 			continues ? ""
 				  : ". If a later event gets that position, and its run halts or "
 				    "stalls, it is skipped then",
-			options->words[0]);
+			RT_SHELL_QUOTE(options->words[0]));
 	}
 	if (code == TR_DONE && found.in_workers && strcmp(verb, "remove") == 0) {
 		tr_runs_say_left(options);

@@ -15,6 +15,7 @@
 #include "cmd/troupe/timers/table.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
+#include "runtime/base/shell.h"
 
 #define PAGE_RUNS   500u
 #define WAIT_MS     5000
@@ -443,7 +444,7 @@ void tr_runs_say_left(const struct tr_options *options)
 			"%s has unfinished runs, which stay, and hold back erasures of their "
 			"entities; list them with `troupe process runs %s`, and skip them or "
 			"start a worker again",
-			options->words[0], options->words[0]);
+			options->words[0], RT_SHELL_QUOTE(options->words[0]));
 	}
 	json_decref(listing);
 	json_decref(call.ask);

@@ -11,6 +11,7 @@
 #include "cmd/settings/values.h"
 #include "cmd/text.h"
 #include "runtime/base/memory.h"
+#include "runtime/base/shell.h"
 #include "runtime/base/version.h"
 
 #define DEFAULT_URL  "tcp://127.0.0.1:7470"
@@ -139,30 +140,12 @@ static const struct troupe_aggregate *first_type(const struct ac_registry *regis
 	return NULL;
 }
 
-/* Prints a space and the word, quoted for a shell. */
-static void print_word(const char *word, FILE *to)
-{
-	static const char plain[] =
-		"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-+=.,:/@%";
-	bool quoted = word[0] == '\0' || word[strspn(word, plain)] != '\0';
-	fputs(quoted ? " '" : " ", to);
-	for (const char *at = word; *at != '\0'; at++) {
-		if (*at == '\'') {
-			fputs("'\\''", to);
-		} else if ((unsigned char)*at >= ' ' && *at != 0x7f) {
-			fputc(*at, to);
-		}
-	}
-	fputs(quoted ? "'" : "", to);
-}
-
 /* Prints a troupe command that uses the node's local socket. */
 static void print_local(const struct td_config *config, const char *words, FILE *to)
 {
 	fprintf(to, "  troupe %s", words);
 	if (strcmp(config->data, DEFAULT_DATA) != 0) {
-		fputs(" --data", to);
-		print_word(config->data, to);
+		fprintf(to, " --data %s", RT_SHELL_QUOTE(config->data));
 	}
 	fputc('\n', to);
 }
@@ -305,13 +288,12 @@ static void exposed_print_line(const struct td_config *config, const char *const
 			snprintf(url, sizeof(url), "tls+tcp://%.*s", (int)strcspn(given + 5, "/"),
 				given + 5);
 		}
-		fputs(" --rpc", to);
-		print_word(url, to);
+		fprintf(to, " --rpc %s", RT_SHELL_QUOTE(url));
 	}
 	for (const char *const *at = argv + 1; *at != NULL;) {
 		size_t said = exposed_option(at, "--rpc") + exposed_option(at, "--tokens");
 		if (said == 0) {
-			print_word(*at, to);
+			fprintf(to, " %s", RT_SHELL_QUOTE(*at));
 		}
 		at += said == 0 ? 1 : said;
 	}

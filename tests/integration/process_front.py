@@ -179,6 +179,10 @@ class Copies(OneNode):
         self.tell("ship", "Start", arguments="shipp")
         self.assert_handles(worker)
 
+    def test_the_advice_quotes_a_name_for_the_shell(self) -> None:
+        self.rename()
+        self.assertIn("troupe process start '$ship' --after shipp", self.worker("$ship", code="a").poll()["warning"])
+
     def test_an_operator_starts_a_copy_now(self) -> None:
         worker = self.rename()
         self.tell("ship", "Start", position="now")

@@ -3,6 +3,7 @@
 
 #include "actors/consumer/runs/runs_core.h"
 #include "runtime/base/instant.h"
+#include "runtime/base/shell.h"
 
 static char *describe_bytes(struct rt_arena *arena, struct rt_bytes text)
 {
@@ -28,8 +29,9 @@ static bool describe_is_waiting(const struct ac_run *run)
 
 const char *ac_run_label(const struct ac_run *run, char out[AC_RUN_LABEL])
 {
-	snprintf(out, AC_RUN_LABEL, "%s %u:%llu", run->partition->manager->name,
-		run->partition->shard->index, (unsigned long long)run->offset);
+	snprintf(out, AC_RUN_LABEL, "%.*s %u:%llu", (int)AC_RUN_LABEL - 34,
+		RT_SHELL_QUOTE(run->partition->manager->name), run->partition->shard->index,
+		(unsigned long long)run->offset);
 	return out;
 }
 

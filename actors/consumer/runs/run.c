@@ -13,6 +13,7 @@
 #include "actors/consumer/runs/runs_core.h"
 #include "runtime/base/backoff.h"
 #include "runtime/base/log.h"
+#include "runtime/base/shell.h"
 #include "runtime/base/text.h"
 
 #define RETRY_MS        250u
@@ -234,7 +235,8 @@ static void run_log_halt(const struct ac_run *run)
 		"%s stops at %u:%llu, %.*s/%.*s event %llu (%s); troupe process list has the "
 		"error, and troupe process skip %s %u:%llu leaves that event out",
 		manager->name, shard, offset, RT_BYTES_ARG(type), RT_BYTES_ARG(id),
-		(unsigned long long)run->head.seq, run->head.event, manager->name, shard, offset);
+		(unsigned long long)run->head.seq, run->head.event, RT_SHELL_QUOTE(manager->name),
+		shard, offset);
 }
 
 void ac_run_back_off(struct ac_run *run)

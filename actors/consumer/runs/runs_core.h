@@ -466,7 +466,7 @@ Troupe__Runs__Run *ac_run_describe(
 struct ac_run_view ac_run_view_of(const struct ac_run *run, bool with_operations);
 Troupe__Runs__Run *ac_run_describe_own(
 	const struct ac_run *run, bool with_operations, struct rt_arena *arena);
-#define AC_RUN_LABEL (PR_ID_MAX + 34u)
+#define AC_RUN_LABEL (4 * PR_ID_MAX + 37u)
 /* Writes "NAME SHARD:OFFSET", the arguments that name the run in `troupe process skip` and similar
  * commands. Returns `out`. */
 const char *ac_run_label(const struct ac_run *run, char out[AC_RUN_LABEL]);

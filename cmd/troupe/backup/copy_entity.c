@@ -13,6 +13,7 @@
 #include "persistence/events.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/instant.h"
+#include "runtime/base/shell.h"
 #include "sharding/shard.h"
 
 #define CALL_GROUP_CALLS 128u
@@ -66,7 +67,7 @@ static enum tr_exit copying_send_alone(struct copying *copying, const struct tro
 	}
 	if (answer.code == TROUPE_NOT_FOUND && answer.seq > 0) {
 		tr_terminal_error("to undo the deletion, run `troupe sweep --free %s` first",
-			copying_target(copying));
+			RT_SHELL_QUOTE(copying_target(copying)));
 	}
 	troupe_answer_free(&answer);
 	return code;

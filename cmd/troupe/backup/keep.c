@@ -15,6 +15,7 @@
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/duration.h"
+#include "runtime/base/shell.h"
 #include "runtime/base/text.h"
 
 #define DAY_MS UINT64_C(86400000)
@@ -245,7 +246,7 @@ enum tr_exit tr_backup_expired(const struct tr_options *options)
 		return TR_FAIL(TR_USAGE,
 			"backup expired filters the file names on standard input, as in: "
 			"rclone lsf remote:bucket/shop | troupe backup expired %s",
-			options->words[0]);
+			RT_SHELL_QUOTE(options->words[0]));
 	}
 	rt_err err = ps_backup_open_newest(path, &backup, &info);
 	if (err == RT_OK) {

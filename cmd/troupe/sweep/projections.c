@@ -13,6 +13,7 @@
 #include "cmd/troupe/terminal.h"
 #include "proto/position.h"
 #include "runtime/base/clock.h"
+#include "runtime/base/shell.h"
 
 #define REBUILD "run `troupe projection rebuild %s`"
 
@@ -142,11 +143,11 @@ static json_t *projection_judge(struct projections_check *check, const json_t *p
 	if (is_older && cmd_text_is(projection, "state", "no worker")) {
 		return json_sprintf("may still have %s of the type %s, and has no worker; start "
 				    "one, and if it is then still listed, " REBUILD,
-			what, removal->type, name);
+			what, removal->type, RT_SHELL_QUOTE(name));
 	}
 	if (is_older && !cmd_flag_of(projection, removal->changed ? "changes" : "forgets")) {
-		return json_sprintf(
-			"may still have %s of the type %s; " REBUILD, what, removal->type, name);
+		return json_sprintf("may still have %s of the type %s; " REBUILD, what,
+			removal->type, RT_SHELL_QUOTE(name));
 	}
 	if (is_older && check->patched != NULL &&
 		projection_is_behind(projection, check->patched)) {

@@ -10,7 +10,6 @@
 #include "cmd/text.h"
 #include "proto/status_fields.h"
 #include "runtime/base/array.h"
-#include "runtime/base/printable.h"
 #include "runtime/base/text.h"
 
 const char *const td_alert_kinds[TD_ALERT_KINDS] = {"histories_diverged", "majority_lost",
@@ -96,33 +95,4 @@ void td_alert_list_clear(struct td_alert_list *list)
 	}
 	free(list->items);
 	*list = (struct td_alert_list){0};
-}
-
-static bool word_is_control(unsigned char byte)
-{
-	return byte < ' ' || byte == 0x7f;
-}
-
-/* Control characters need the $'...' quoting, which bash, zsh and ksh support. */
-void td_shell_quote(const char *text, struct td_shell_word *out)
-{
-	static const char plain[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
-				    "0123456789_-+.,:/@%";
-	const unsigned char *bytes = (const unsigned char *)text;
-	const bool controls = rt_has_ascii_control(rt_bytes_str(text));
-	if (text[0] != '\0' && text[strspn(text, plain)] == '\0') {
-		snprintf(out->text, sizeof(out->text), "%s", text);
-		return;
-	}
-	char *at = stpcpy(out->text, controls ? "$'" : "'");
-	for (; *bytes != 0 && at < out->text + sizeof(out->text) - 8; bytes++) {
-		if (controls && (word_is_control(*bytes) || *bytes == '\'' || *bytes == '\\')) {
-			at += snprintf(at, 5, "\\%03o", *bytes);
-		} else if (*bytes == '\'') {
-			at = stpcpy(at, "'\\''");
-		} else {
-			*at++ = (char)*bytes;
-		}
-	}
-	memcpy(at, "'", 2);
 }

@@ -9,6 +9,7 @@
 
 #include "cmd/text.h"
 #include "cmd/trouped/alerts/alerts.h"
+#include "runtime/base/shell.h"
 
 #define TD_RESTART "systemctl restart trouped"
 #define TD_DRAIN                                                                               \
@@ -45,7 +46,7 @@ void td_alert_list_clear(struct td_alert_list *list);
 struct td_alert_subject {
 	char on[160];   /* the prefix of each sentence, such as "On n2: "; "" in a cluster of one */
 	char name[128]; /* the node's name, such as "n2" */
-	struct td_shell_word data; /* the node's data directory */
+	struct rt_shell_word data; /* the node's data directory */
 	char url[600];     /* " --url U", appended to a command that must be sent to this node */
 	char cut_off[400]; /* comma-separated names of the nodes that this node cannot reach */
 	char word[TD_NODE_ARG_BYTES]; /* the name or number that identifies the node in a command */

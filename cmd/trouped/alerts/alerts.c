@@ -20,6 +20,7 @@
 #include "runtime/base/background.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/log.h"
+#include "runtime/base/shell.h"
 #include "sharding/node/node.h"
 
 #define CHECK_NS  (1000 * RT_NS_PER_MS)
@@ -326,7 +327,7 @@ struct td_alerts *td_alerts_new(const struct td_alerts_options *options)
 {
 	struct td_alerts *alerts = RT_MUST(calloc(1, sizeof(*alerts)));
 	alerts->options = *options;
-	td_shell_quote(options->data, &alerts->subject.data);
+	rt_shell_quote(options->data, &alerts->subject.data);
 	td_status_probe_init(&alerts->probe);
 	rt_background_init(&alerts->thread);
 	return alerts;
@@ -335,15 +336,15 @@ struct td_alerts *td_alerts_new(const struct td_alerts_options *options)
 rt_err td_alerts_start(struct td_alerts *alerts, const char *url, struct rt_errinfo *info)
 {
 	struct td_alert_subject *subject = &alerts->subject;
-	struct td_shell_word word;
+	struct rt_shell_word word;
 	/* Make the path absolute: alerts suggest commands, which operators run from another
 	 * directory. */
 	char *data = realpath(alerts->options.data, NULL);
-	td_shell_quote(url, &word);
+	rt_shell_quote(url, &word);
 	uv_mutex_lock(&alerts->thread.lock);
 	snprintf(subject->url, sizeof(subject->url), " --url %.590s", word.text);
 	if (data != NULL) {
-		td_shell_quote(data, &subject->data);
+		rt_shell_quote(data, &subject->data);
 	}
 	uv_mutex_unlock(&alerts->thread.lock);
 	free(data);

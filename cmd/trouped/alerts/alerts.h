@@ -91,13 +91,4 @@ void td_alerts_add_to_status(
  * check, or 0 if `alerts` is NULL. */
 uint64_t td_alerts_silent_ms(const struct td_alerts *alerts);
 
-/* Enough for a path, or for an entity's name in which every byte must be escaped. */
-#define TD_SHELL_WORD_BYTES 4400u
-
-/* A string that is quoted for use as one shell argument, with control characters escaped. */
-struct td_shell_word {
-	char text[TD_SHELL_WORD_BYTES];
-};
-void td_shell_quote(const char *text, struct td_shell_word *out);
-
 #endif

@@ -8,6 +8,7 @@
 #include "cmd/text.h"
 #include "proto/status_fields.h"
 #include "runtime/base/instant.h"
+#include "runtime/base/shell.h"
 
 /* Gives a kind to each alert that other modules have written into the status field "attention".
  * Alerts about process managers and crashes concern the whole cluster, so their sentences name no
@@ -289,14 +290,14 @@ static void instant_quarantined(
 	if (count == 0) {
 		return;
 	}
-	char name[TD_SHELL_WORD_BYTES / 4], more[48] = "";
-	struct td_shell_word word;
+	char name[RT_SHELL_WORD_BYTES / 4], more[48] = "";
+	struct rt_shell_word word;
 	snprintf(name, sizeof(name), "%s", cmd_text_of(first, PR_FIELD(entity)));
 	char *bar = strchr(name, '|');
 	if (bar != NULL) {
 		*bar = '/';
 	}
-	td_shell_quote(name, &word);
+	rt_shell_quote(name, &word);
 	if (count > 1) {
 		snprintf(more, sizeof(more), ", like %zu more,", count - 1);
 	}
@@ -313,8 +314,8 @@ static void instant_tokens(const json_t *tokens, struct td_alert_list *out)
 	for (size_t i = 0; i < json_array_size(list); i++) {
 		const json_t *token = json_array_get(list, i);
 		char when[RT_INSTANT_CHARS];
-		struct td_shell_word name;
-		td_shell_quote(cmd_text_of(token, PR_FIELD(name)), &name);
+		struct rt_shell_word name;
+		rt_shell_quote(cmd_text_of(token, PR_FIELD(name)), &name);
 		rt_instant_print(td_count_of(token, PR_FIELD(expiresMs)), when);
 		td_alert_list_add(out, TD_TOKEN_EXPIRING,
 			"The token %s %s at %.10s %.8s UTC, and %s refused; give its callers a new "

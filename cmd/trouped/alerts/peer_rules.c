@@ -11,6 +11,7 @@
 #include "cmd/text.h"
 #include "cmd/trouped/alerts/sustained_rules.h"
 #include "proto/status_fields.h"
+#include "runtime/base/shell.h"
 
 #define DOWN_CHECKS     5u
 /* How many checks, one a second, a node may be unreachable or silent before an alert, if it was
@@ -59,8 +60,8 @@ static void peer_health_hear(struct td_peer_health *peer, const struct sh_health
 static void peer_rules_word(const struct sh_health *all, uint32_t count,
 	const struct sh_health *one, char out[TD_NODE_ARG_BYTES])
 {
-	struct td_shell_word word;
-	td_shell_quote(one->name, &word);
+	struct rt_shell_word word;
+	rt_shell_quote(one->name, &word);
 	bool good = isalpha((unsigned char)word.text[0]) != 0;
 	for (uint32_t i = 0; i < count; i++) {
 		good = good && (all + i == one || strcmp(all[i].name, one->name) != 0);

@@ -13,6 +13,7 @@
 #include "cmd/trouped/alerts/sustained_rules.h"
 #include "proto/status_fields.h"
 #include "runtime/base/hash.h"
+#include "runtime/base/shell.h"
 #include "runtime/base/text.h"
 
 #define ABSENT_MS      5000u /* long enough to ignore a worker's restart or a new leader */
@@ -78,8 +79,8 @@ static void worker_rules_check_type(
 		has_workers && td_count_of(type, PR_FIELD(waitingCalls)) > 0, WAITING_CHECKS);
 	bool fail = unserved > seen->excused &&
 		    td_count_of(type, PR_FIELD(lastUnservedAgoMs)) < UNSERVED_MS;
-	struct td_shell_word word;
-	td_shell_quote(name, &word);
+	struct rt_shell_word word;
+	rt_shell_quote(name, &word);
 	if (!has_workers && td_count_of(type, PR_FIELD(withoutWorkerMs)) >= ABSENT_MS) {
 		td_alert_list_add(out, TD_WORKER_MISSING,
 			"The type %s has no worker, or none that is connected to every node, so "
@@ -122,7 +123,7 @@ struct wording {
 	bool has_tables;
 	char who[1100], at[EXCERPT_BYTES + 16];
 	char runs[800]; /* "; ", the number of stuck runs and how to list them; or "" */
-	struct td_shell_word name;
+	struct rt_shell_word name;
 	struct excerpt error;
 };
 
@@ -147,9 +148,9 @@ static void worker_rules_add_database(const json_t *list, const json_t *one, str
 					     !cmd_text_is(other, PR_FIELD(database), ""));
 	}
 	if (several) {
-		struct td_shell_word word;
+		struct rt_shell_word word;
 		size_t who = strlen(out->who), name = strlen(out->name.text);
-		td_shell_quote(database, &word);
+		rt_shell_quote(database, &word);
 		snprintf(out->who + who, sizeof(out->who) - who, " in %.520s", word.text);
 		snprintf(out->name.text + name, sizeof(out->name.text) - name, " --database %.520s",
 			word.text);
@@ -185,7 +186,7 @@ static void worker_rules_word(const json_t *one, struct wording *out)
 	out->verb = process ? "process" : outlet ? "outlet" : "projection";
 	out->has_tables =
 		!process && !outlet && !cmd_text_is(one, PR_FIELD(database), "subscription");
-	td_shell_quote(cmd_text_of(one, PR_FIELD(name)), &out->name);
+	rt_shell_quote(cmd_text_of(one, PR_FIELD(name)), &out->name);
 	snprintf(out->who, sizeof(out->who), "The %s %.520s",
 		process                                  ? "process manager"
 		: cmd_flag_of(one, PR_FIELD(rebuilding)) ? "rebuild of the projection"
@@ -312,8 +313,8 @@ static void worker_rules_say_stalled(
 static void worker_rules_say_needs_start(
 	const json_t *one, const struct wording *w, struct td_alert_list *out)
 {
-	struct td_shell_word original;
-	td_shell_quote(cmd_text_of(one, PR_FIELD(copyOf)), &original);
+	struct rt_shell_word original;
+	rt_shell_quote(cmd_text_of(one, PR_FIELD(copyOf)), &original);
 	td_alert_list_add(out, w->kind,
 		"%s gets no events, since it has the code of %s and would handle the same events "
 		"again; if it is meant to be another one, start it with troupe process start %s "

@@ -13,6 +13,7 @@
 #include "runtime/base/clock.h"
 #include "runtime/base/instant.h"
 #include "runtime/base/log.h"
+#include "runtime/base/shell.h"
 
 #define IDENTITY       "identity.pem"
 #define REFRESH_MS     500u
@@ -238,14 +239,14 @@ bool td_certs_warning(const struct td_certs *certs, char *out, size_t capacity)
 	}
 	uint64_t until_ms = ca ? active->issuer.until_ms : active->until_ms;
 	char whose[192] = "this node", until[32];
-	struct td_shell_word file = {""};
+	struct rt_shell_word file = {""};
 	if (ca) {
 		snprintf(whose, sizeof(whose),
 			"the CA '%s', on which this node's certificate depends,",
 			active->issuer.name);
 	}
 	if (path != NULL) {
-		td_shell_quote(path, &file);
+		rt_shell_quote(path, &file);
 	}
 	certs_format_time(until_ms, until);
 	snprintf(out, capacity,

@@ -297,6 +297,11 @@ class WithSqlite(Projected):
         await seen.reached(at, 60)
         self.assertEqual(self.rows(), of(1, 1))
 
+    async def test_the_advice_to_rebuild_has_the_name_that_the_cluster_knows(self) -> None:
+        await self.add(1)
+        await self.work(self.seen(1, lambda n, db: (db.connection.commit(), 1 / 0), name=f"my list {self.name}"))
+        await self.logged("troupe projection rebuild my_list_")
+
     async def test_a_rebuild_ends_the_one_that_another_cluster_has_left(self) -> None:
         seen = self.seen()
         with Node(args=["--shards", "4"]) as earlier:

@@ -18,6 +18,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import Any
 
+from ._consumer import consumer_name
 from ._database import Connection
 from ._errors import BadRequest, Refused
 from ._feed import Interest
@@ -311,10 +312,11 @@ class Generations:
             newest, next = state["live"]["version"], state["next"]
             if next and (ordered or next["version"] > self.definition.version):
                 raise Refused(f"{self.name} is already being rebuilt, to version {next['version']}; to cancel, run: "
-                              f"troupe projection abort {self.name}")
+                              f"troupe projection abort {consumer_name(self.name)}")
             if not ordered and newest > self.definition.version:
                 raise ValueError(f"projection {self.name}: its tables are at version {newest}, and this program has "
-                                 f"{self.definition.version}; to go back, run: troupe projection rebuild {self.name}")
+                                 f"{self.definition.version}; to go back, run: "
+                                 f"troupe projection rebuild {consumer_name(self.name)}")
             self._check_claim(state)
             if not ordered:  # The program does not know its cluster here. The one that fills the new tables says so.
                 state["cluster"] = None

@@ -70,7 +70,7 @@ class Projection:
             gone = said
         if gone and not next:
             raise Gone(f"projection {self.name} needs a rebuild: its tables were built from an event history that the "
-                       f"cluster no longer has ({gone}); run: troupe projection rebuild {self.name}")
+                       f"cluster no longer has ({gone}); run: troupe projection rebuild {consumer_name(self.name)}")
         return "it is being rebuilt" if gone else why
 
     async def reached(self, position: Positions, timeout: float = 10) -> None:

@@ -9,7 +9,7 @@ import time
 from collections.abc import Iterator, Sequence
 from typing import Any
 
-from ._consumer import Delivery
+from ._consumer import Delivery, consumer_name
 from ._database import Connection, is_contention, is_outage
 from ._delete import CHANGED, DELETED
 from ._errors import Refused
@@ -108,7 +108,8 @@ class Tables(Generations):
         if row[0] == TORN or not last and self._writer.column(
                 f"SELECT 1 FROM {self._parked} WHERE name = ? AND shard < 0", self.name):
             raise RuntimeError("the function committed the transaction, which it must not do, so events may be half "
-                               f"applied; fix the function and run: troupe projection rebuild {self.name}")
+                               "applied; fix the function and run: "
+                               f"troupe projection rebuild {consumer_name(self.name)}")
         return row[0]
 
     @contextlib.contextmanager

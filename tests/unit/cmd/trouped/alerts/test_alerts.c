@@ -76,23 +76,6 @@ static void fields_stay_as_they_are_behind_the_sentences(void **state)
 		"'why':'Decide.','stranded':true}");
 }
 
-static void a_shell_reads_every_word_back(void **state)
-{
-	const char *const cases[][2] = {{"/var/lib/troupe", "/var/lib/troupe"}, {"", "''"},
-		{"a b;$(c)", "'a b;$(c)'"}, {"it's", "'it'\\''s'"}, {"~", "'~'"},
-		{"a\n'\\\033", "$'a\\012\\047\\134\\033'"}};
-	static char large[2 * TD_SHELL_WORD_BYTES];
-	struct td_shell_word word;
-	(void)state;
-	for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
-		td_shell_quote(cases[i][0], &word);
-		assert_string_equal(word.text, cases[i][1]);
-	}
-	memset(large, '\'', sizeof(large) - 1);
-	td_shell_quote(large, &word);
-	assert_true(strlen(word.text) < TD_SHELL_WORD_BYTES);
-}
-
 /* ---- with time ---- */
 
 static uint32_t look_at(const char *status, uint64_t busy)
@@ -505,7 +488,6 @@ int main(void)
 #define CASE(name) cmocka_unit_test_setup_teardown(name, begin, begin)
 	const struct CMUnitTest tests[] = {
 		CASE(fields_stay_as_they_are_behind_the_sentences),
-		CASE(a_shell_reads_every_word_back),
 		CASE(elections_and_starts_are_no_lost_majority),
 		CASE(a_disk_is_slow_by_its_syncs_however_rare),
 		CASE(low_redundancy_is_said_once_a_cluster_has_had_time_to_form),
