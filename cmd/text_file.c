@@ -104,8 +104,9 @@ size_t cmd_text_file_read(struct cmd_text_file *source, char *out, size_t capaci
 		}
 		if (letter[0] == DOS_END) {
 			source->held++;
-			/* More text follows the withheld 0x1A bytes (DOS end of file), so output them. */
 		} else if (source->held > 0) {
+			/* More text follows the withheld 0x1A bytes (DOS end of file), so output
+			 * them. */
 			out[size++] = DOS_END;
 			source->held--;
 			continue;

@@ -21,7 +21,7 @@ typedef void iter_step_fn(rocksdb_iterator_t *it);
 static bool iter_level_has_deletions(const struct ps_store *store, int family, int level)
 {
 	char name[64];
-	/* Assume deletions without asking RocksDB, which may abort on a truncated file. */
+	/* A lenient store assumes deletions, because RocksDB may abort on a truncated file. */
 	if (store->is_lenient) {
 		return true;
 	}

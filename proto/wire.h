@@ -48,8 +48,9 @@ struct pr_call {
 	/* True if a refusal is stored too, so that a retry is refused again and not decided
 	 * anew. */
 	bool settled;
-	/* True if the client generated the command id for this call, and reuses it only for retries
-	 * until a response arrives. The node then need not store a command that changes nothing. */
+	/* True if the client or the node generated the command id for this call, and reuses it only
+	 * for retries until a response arrives. The node then need not store a command that changes
+	 * nothing. */
 	bool made;
 	/* A hash by which the client identifies the command, for when a retry may have a different
 	 * payload. The node compares this hash to recognize a retry; if it is 0, the node compares

@@ -92,7 +92,7 @@ void ac_handover_relay(struct ac_consumer_waiter *waiter);
 /* Returns true if the limits of the registry, of its token and of outlets allow the consumer, and
  * if it would not share its command ids with another process manager. */
 bool ac_claims_fits(const struct ac_consumer *consumer);
-/* Returns true if the registry's limits leave space for this consumer beside all others. */
+/* Returns the number of outlets in the cluster, including those that other shards serve. */
 uint32_t ac_claims_count_outlets(const struct ac_consumers *host);
 /* Returns the consumer for a Join, and creates it if necessary. Fails the call and returns NULL if
  * the name is taken or the registry is full. */

@@ -252,7 +252,7 @@ const char *ac_decision_append(struct ac_entity *entity, struct ac_call *call,
 }
 
 /* A command that changes nothing is stored too, because a late retry could otherwise have an
- * effect. An id that the node has generated (`made`) has no late retry, and skipping its write is
+ * effect. An id generated for this one call (`made`) has no late retry, and skipping its write is
  * four times as fast. A refusal is stored only if the caller asks for that (`settled`). */
 bool ac_decision_is_kept(const struct ac_call *call, const struct ac_decision *decision)
 {

@@ -313,7 +313,7 @@ static void proxy_step(struct ac_proxy *proxy)
 	} else if (proxy_is_committed(proxy)) {
 		ac_proxy_read(proxy);
 	} else {
-		/* Wait for the commit, because a read of the history sees only committed records. */
+		/* Wait for the commit: a read of the history sees only committed records. */
 		ac_proxy_set_phase(proxy, AC_PROXY_PARKED);
 	}
 }

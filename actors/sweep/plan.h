@@ -153,8 +153,9 @@ const char *ac_plan_find_sender(
  * `by_anybody` is true. */
 bool ac_plan_is_unread_notice(
 	const struct ac_plan *plan, uint64_t offset, struct rt_bytes pid, bool by_anybody);
-/* Returns true for a recorded step in the built-in aggregate AC_JOURNAL_TYPE that is no longer
- * needed, because the process manager that wrote it has finished the triggering event. */
+/* Returns true for a record of the built-in aggregate AC_JOURNAL_TYPE, such as a recorded command
+ * or step, that is no longer needed because its process manager has finished the triggering
+ * event. */
 bool ac_plan_is_old_step(
 	const struct ac_plan *plan, uint64_t offset, const struct ps_record *record);
 /* Returns true if the entity is deleted, and the sweep removes its history. */

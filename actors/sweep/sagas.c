@@ -59,7 +59,8 @@ rt_err ac_sagas_load(struct ac_plan *plan)
 	return ps_timers_named(&walk, rt_bytes_str(AC_RUNS_PID), (struct rt_bytes){0});
 }
 
-/* Writes the name by which operators know a process manager. `process` is that name or its alias. */
+/* Writes the name by which operators know a process manager. `process` is that name or its
+ * alias. */
 static void sagas_put_name(
 	const struct ac_sagas *sagas, struct rt_bytes process, char out[PR_ID_MAX + 1])
 {

@@ -40,7 +40,7 @@
 #define AC_PROCESS_NAME_MAX   64u
 #define AC_PROCESS_ALIAS_SIZE 9u
 #define AC_RUN_NO_OP          UINT32_MAX
-#define AC_RUN_NEVER_MS       (UINT64_C(1) << 47) /* the due time of a run that only an event wakes */
+#define AC_RUN_NEVER_MS       (UINT64_C(1) << 47) /* due time of a run that only an event wakes */
 
 enum ac_run_queue {
 	AC_RUN_QUEUE_NONE,

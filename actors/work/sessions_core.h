@@ -64,7 +64,7 @@ struct ac_session {
 	bool knows_nodes;
 
 	uint64_t begun_ms, turns, unfit;
-	/* the reason for the last entity that the worker reported it cannot serve */
+	/* the last entity that this worker failed to replay or would misread, and the reason */
 	char *unfit_why;
 	size_t type_count;
 	struct ac_served {

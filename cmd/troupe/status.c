@@ -96,7 +96,7 @@ static void status_add_item(struct pr_buffer *out, size_t *count, const char *be
 	pr_buffer_str(out, *count == NAMES_SHOWN + 1 ? ", ..." : "");
 }
 
-/* Returns the sum of a counter over the shard threads, within the object `part` unless it is NULL. */
+/* Returns the sum of a counter over the shard threads, in the object `part` unless it is NULL. */
 static uint64_t status_sum(const json_t *status, const char *part, const char *name)
 {
 	uint64_t sum = 0;

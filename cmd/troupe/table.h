@@ -20,10 +20,8 @@ enum tr_column_flag {
 	TR_COLUMN_STATE = 2, /* holds a state such as "running", which selects its colour */
 	TR_COLUMN_SPARE = 4, /* left out if the terminal is too narrow */
 	TR_COLUMN_CUT = 8,   /* narrowed before other columns are */
-	TR_COLUMN_WRAP =
-		/* for the last column: narrowed before others, like TR_COLUMN_CUT, but its text
-		 * wraps */
-		16,
+	/* for the last column: narrowed before others, like TR_COLUMN_CUT, but its text wraps */
+	TR_COLUMN_WRAP = 16,
 	TR_COLUMN_PIPE = 32,   /* only in a pipe */
 	TR_COLUMN_TIGHT = 64,  /* in a pipe, follows one blank instead of two */
 	TR_COLUMN_FIXED = 128, /* in a pipe, a long cell does not widen the other rows */

@@ -72,7 +72,7 @@ bool ps_health_is_rebuilding(const struct ps_store *store, uint32_t shard);
 uint64_t ps_health_stall_ns(const struct ps_store *store);
 
 /* Records one sign of a disk problem (`ailment`). The problem counts as present for 10 s after its
- * last sign, and twice as long each time that it returns. */
+ * last sign. That time doubles, up to 640 s, if the problem returns within 10 minutes. */
 void ps_health_note_symptom(struct ps_store *store, enum ps_ailment ailment, uint64_t now_ms);
 enum ps_ailment ps_health_ailment(const struct ps_store *store, uint64_t now_ms);
 /* Returns true if the store is damaged, or has had a symptom in the last 5 s. */

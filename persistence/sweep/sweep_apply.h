@@ -20,10 +20,10 @@ struct ps_sweep_run {
 	struct ps_store *store;
 	uint32_t shard, wipes, replacements;
 	uint64_t sweep; /* the sweep's number; 0 before the first step */
+	/* The sweep's SweepRange records that are not applied yet, in ascending order. Each lists
+	 * what to remove from a range of offsets. */
 	struct ps_sweep_part {
 		uint64_t offset, from, upto;
-		/* the sweep's records that each list what to remove from a range of offsets (SweepRange),
-	 * and are not applied yet; in ascending order */
 	} * parts;
 	size_t count, cap;
 	struct ps_patches patches; /* edits of events, logged since the previous sweep */

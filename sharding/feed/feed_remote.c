@@ -84,8 +84,8 @@ void sh_feed_remote_done(struct sh_feed_request *request)
 	}
 }
 
-/* Returns the first shard that is read from another node and may have unread events, as far as this
- * request knows. Returns shard_count if there is none. */
+/* Returns the first remote shard for which it is still unknown whether it has new events, or which
+ * offset its position "end" stands for. Returns shard_count if there is none. */
 static uint32_t first_unclear(const struct sh_feed_request *request)
 {
 	const struct sh_feed_remote *remote = request->remote;

@@ -36,7 +36,7 @@ struct sh_filter {
 	bool notices;         /* tombstones of deleted entities pass, whatever the tag is */
 	/* Records that erase or redact earlier events (patches) pass, whatever the tag is. */
 	bool changes;
-	/* If not 0, the read fails if a sweep after this time has removed events that it wants. */
+	/* If not 0, the read fails if a sweep after this time has removed matching events. */
 	uint64_t since_ms;
 	bool every;     /* the filter includes all shards */
 	uint32_t count; /* number of shards that can have matching events */

@@ -18,7 +18,7 @@ struct sh_meta_log {
 /* Encodes the record and its events, with the log's term, and appends the result to the log. */
 void sh_meta_log_add(
 	struct sh_meta_log *log, struct ps_record record, const struct ps_event_out *events);
-/* Appends a record of the entity `pid` with one event of version 1, whose sequence number is `seq`. */
+/* Appends a record of the entity `pid` with one event, of version 1 and sequence number `seq`. */
 void sh_meta_log_add_event(struct sh_meta_log *log, const char *pid, uint64_t seq, const char *name,
 	struct rt_bytes payload);
 /* Passes every record of the meta group's log in the store to `visit`, as ps_store_read does. */

@@ -12,10 +12,9 @@
 struct kept_entity {
 	struct rt_bytes pid;
 	uint64_t seq; /* sequence number of the last event that was kept */
-	uint64_t
-		/* Offset of the entity's last carry: a record whose events alone give the whole
-		 * state. A backup may have only some of the records before it. */
-		carry;
+	/* Offset of the entity's last carry: a record whose events alone give the whole
+	 * state. A backup may have only some of the records before it. */
+	uint64_t carry;
 };
 
 struct keeping {

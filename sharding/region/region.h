@@ -98,9 +98,9 @@ struct sh_region_options {
 	/* Delivers a feed frame from another node; an empty frame means that the node became
 	 * unreachable. Set only for the region of thread 0, and NULL if there are no feeds. */
 	void (*feed)(void *arg, uint64_t node, struct rt_bytes frame);
-	/* `table` delivers the state of a newer cluster table. `members` delivers a newer state that
-	 * another node gossiped, of which only the members may be used. The state is borrowed for the
-	 * call. Only the region of thread 0 calls them. */
+	/* `table` delivers the state of a newer cluster table. `members` delivers a newer state
+	 * that another node gossiped, of which only the members may be used. The state is borrowed
+	 * for the call. Only the region of thread 0 calls them. */
 	void (*table)(void *arg, const Troupe__Cluster__ClusterState *state);
 	void (*members)(void *arg, const Troupe__Cluster__ClusterState *state);
 	/* Submits the command of a schedule that has fired. Its entity may be in any shard. The
@@ -154,8 +154,8 @@ struct sh_location {
 	bool here;
 	uint64_t exclude; /* in: a node to avoid because its last read failed, or 0 */
 	uint64_t node;    /* out: the node to read from; 0 if none is known and reachable */
-	/* Out: true if this node is the leader, and `offset` is beyond the end of any log that the
-	 * group's replicas have ever had. */
+	/* Out: true if this node certainly leads, and its log ends before `offset`, so that the
+	 * offset was never committed. */
 	bool past_end;
 };
 void sh_region_locate(struct sh_region *region, struct sh_location *place);

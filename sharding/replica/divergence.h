@@ -42,7 +42,8 @@ uint64_t sh_divergence_doubts(const struct sh_divergence *divergence, const stru
 	const struct sh_raft_message *notice);
 /* Compares this log with the records (`chunk`) fetched from the leader that sent `notice`, at the
  * index that sh_divergence_doubts returns. Sets divergence->agreed if they match, and
- * divergence->rival if they differ. Sets neither if the chunk lacks that index. */
+ * divergence->rival if they differ. If the chunk lacks that index, sets `agreed` if the leader's
+ * log begins after the index, and otherwise neither field. */
 void sh_divergence_compare(struct sh_divergence *divergence, const struct sh_raft *raft,
 	const struct sh_raft_message *notice, const struct sh_message *chunk);
 

@@ -214,7 +214,7 @@ static size_t inbound_take(
 		return 0;
 	}
 	box->checksum = (uint32_t)rt_get_le(head + head_size - SH_CHECKSUM, SH_CHECKSUM);
-	/* The rest of the frame will be read straight into its own buffer, `box`. */
+	/* If the frame is incomplete, its rest will be read straight into `box`. */
 	if (size > rest.size) {
 		memcpy(box->data, rest.data, rest.size);
 		inbound->big = box;

@@ -76,7 +76,8 @@ bool ac_run_session_is_newer(const struct ac_run_session *a, const struct ac_run
 struct ac_run_session *ac_manager_owner(
 	const struct ac_manager *manager, const struct ac_run_shard *shard);
 /* Returns a worker of an older release on which to retry a run that has halted (stopped with an
- * error) `failures` times. Returns NULL if there is no such worker. */
+ * error) `failures` times. The connected releases take turns. Returns NULL if it is the newest
+ * release's turn, or if no older release is connected. */
 struct ac_run_session *ac_manager_older(const struct ac_manager *manager, uint32_t failures);
 struct ac_run_session *ac_manager_session(const struct ac_manager *manager, uint64_t worker);
 bool ac_run_selection_has(const struct ac_run_selection *selection, const struct ps_record *record);
@@ -266,8 +267,8 @@ bool ac_wait_wake(struct ac_ask *ask);
 bool ac_wait_names_have(const char *names, struct rt_bytes name);
 
 /* ---- permits.c, lenders.c ---- */
-/* Returns true if the step's concurrency limit allows it to start an attempt. Otherwise the step's
- * run is woken when the limit allows that. */
+/* Returns true if the step's concurrency or rate limit allows it to start an attempt. Otherwise the
+ * step's run is woken when the limit allows that. */
 bool ac_permit_take(struct ac_op *op);
 /* Makes the step hold one permit of its concurrency limit without requesting it, because the step's
  * attempt was already started under an earlier leader. */
@@ -372,8 +373,8 @@ void ac_module_drop_job(struct ac_run *run);
  * feature `runs`. Stores the time at which the wait began in the registry of consumers, unless such
  * a time is stored already. */
 void ac_module_wait_note(struct ac_module *module);
-/* Returns the Unix time at which the module began to wait for the feature `runs`, or 0 if it has
- * never waited. */
+/* Returns the Unix time that ac_module_wait_note has stored, which is one minute before the module
+ * began to wait for the feature `runs`. Returns 0 if none is stored, as after a brief wait. */
 uint64_t ac_module_wait_since_ms(
 	const struct ac_module *module, const Troupe__Consumer__Table *registry);
 

@@ -283,9 +283,9 @@ static enum troupe_model_answer list_twins(
 	return TROUPE_MODEL_OK;
 }
 
-/* Lists those legs of one rotation (an airplane's sequence of legs) whose designator (flight
- * number, departure airport and day) another leg has too, by departure. The list is not paginated,
- * because a rotation has few legs. */
+/* Lists the duplicate designators (flight number, departure airport and day) of the legs of one
+ * rotation (an airplane's sequence of legs), by departure. The list is not paginated, because a
+ * rotation has few legs. */
 static enum troupe_model_answer list_twins_of(
 	const struct flight_schedule *schedule, struct flight_page *page)
 {

@@ -177,10 +177,9 @@ static void sharded_refused(
 				TROUPE_MESSAGE(notes__sharded__write,
 					.draft = (void *)(uintptr_t)holder)});
 	} else if (change->creates && holder == NULL) {
-		sharded_respond(
-			/* The note exists, which only an earlier attempt of this request can have
-			 * caused. */
-			request, http);
+		/* The note exists, which only an earlier attempt of this request can have
+		 * caused. */
+		sharded_respond(request, http);
 	} else if (request->body == NULL && strcmp(answer->error, NOTES_CHANGED) == 0 &&
 		   !sharded_is_pinned(http) && request->step < STEPS_MAX) {
 		sharded_start(request, http, subject);

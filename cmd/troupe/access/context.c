@@ -1,4 +1,4 @@
-/* context.c - reads and writes the files of contexts, and runs the subcommands of troupe context. */
+/* context.c - reads and writes the files of contexts, and implements `troupe context`. */
 #include "cmd/troupe/access/context.h"
 
 #include <dirent.h>

@@ -43,11 +43,11 @@ struct backup_job {
 	char cluster[PS_BACKUP_CLUSTER + 1];
 	uint32_t shards;
 	struct ps_backup_end *ends;
+	/* Each log's end, as reported in the current one of the three readings (struct
+	 * ps_backup_end). */
 	struct {
 		uint64_t offset;
 		bool known;
-		/* each log's end, as reported in the current one of the three readings (struct
-	 * ps_backup_end) */
 	} * asked;
 	uint64_t time_ms;
 	uint64_t left, said_ms; /* records left to copy; when progress was last printed */

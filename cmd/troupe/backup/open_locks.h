@@ -11,10 +11,11 @@
 
 #include "cmd/troupe/backup/held_timers.h"
 
-/* Aborts the undecided transactions, and repeats the erasures in the prepared records of the
- * committed ones, by adding replacements for their lock rows to held->rows. Call it before
- * tr_held_timers_conclude. `ends` has the last restored offset of each shard. Warns on standard
- * error of each entity that cannot be changed. */
+/* Does nothing unless an erasure follows the restore point or an open lock. Then aborts the
+ * undecided transactions, and repeats the erasures in the prepared records of the committed ones,
+ * by adding replacements for their lock rows to held->rows. Call it before tr_held_timers_conclude.
+ * `ends` has the last restored offset of each shard. Warns on standard error of each entity that
+ * cannot be changed. */
 RT_NODISCARD rt_err tr_open_locks_erase(struct tr_held_timers *held, struct ps_backup *backup,
 	const uint64_t *ends, struct rt_errinfo *info);
 

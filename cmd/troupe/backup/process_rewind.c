@@ -25,7 +25,8 @@ bool tr_order_of(const struct tr_stored *stored, struct tr_order *out)
 		return false;
 	}
 	/* The built-in aggregate "$journal" (journal_type.h) may have recorded the command, under
-	 * the same command id. Doubling the number lets that entry sort just before the command. */
+	 * the same command id. Double the command's number within its run, so that such an
+	 * entry can take the number just before the command. */
 	struct rt_bytes type, id;
 	ac_pid_split(stored->record.pid, &type, &id);
 	out->number = 2 * ac_job_command_number(stored->record.command_id) +

@@ -145,9 +145,9 @@ static uint32_t replayer_ask(struct tr_replayer *replayer)
 		if (replayer->plan.reference == TR_REFERENCE_CLUSTER) {
 			replayer->asks++;
 			replayer_call(replay, &replay->state, TROUPE_STATE, replay->event.seq);
-			/* Do not ask for this state: the cluster has already failed to return another
-		 * entity's. */
 		} else {
+			/* Do not ask for this state: the cluster has already failed to return
+			 * another entity's. */
 			replay->state.code = TROUPE_UNAVAILABLE;
 			tr_replay_take_state(replay);
 		}

@@ -60,8 +60,8 @@ void tr_sweeping_await_owners(struct sweeping *sweeping);
 enum tr_exit tr_sweeping_print_findings(
 	struct sweeping *sweeping, const Troupe__Sweeps__Start *start);
 /* Waits for the replicas and consumers to apply the sweep, and stores the receipt: the cluster's
- * record of the outcome of an erasure or redaction. The exit code says whether the removal is
- * complete. */
+ * record of the outcome of an erasure or redaction. Prints whether the removal is complete. It is
+ * complete only if both the result and sweeping->code are TR_DONE. */
 enum tr_exit tr_sweeping_await(struct sweeping *sweeping, const Troupe__Sweeps__Start *start);
 
 #endif

@@ -57,8 +57,8 @@ static void instant_damage(const char *damage, const char *stall,
 			"the "
 			"cause on that machine: journalctl -e -k",
 			subject->on, damage);
-		/* The cluster has several nodes, or its size is not known yet (0). */
 	} else if (subject->nodes != 1) {
+		/* The cluster has several nodes, or its size is not known yet (0). */
 		td_alert_list_add(out, TD_DATA_DAMAGED,
 			"%sStored data is damaged (%s), and the repair is stalled: %s. Keep this "
 			"directory, and start or upgrade the other nodes. If none can read the "

@@ -193,10 +193,9 @@ static void wrapper_audited_done(struct ac_call *call)
 	td_audit_operation(principal->auth, &wrapper->caller, call);
 	call->done = wrapper_deliver;
 	if (call->out.code == TROUPE__CODE__CODE_OK && rt_bytes_is(call->in.type, AC_TOKENS_TYPE)) {
-		td_token_waiters_add(principal->auth, call,
-			/* Delay the response until this node's token cache has the change, such as
-			 * a revocation. */
-			0);
+		/* Delay the response until this node's token cache has the change, such as a
+		 * revocation. */
+		td_token_waiters_add(principal->auth, call, 0);
 	} else {
 		wrapper_deliver(call);
 	}

@@ -16,8 +16,8 @@ enum td_setting_kind {
 	TD_WORDS,  /* like TD_COMMAS, but the items are words in lower case */
 	TD_NUMBER,
 	TD_BYTES,
-	TD_SECONDS, /* a duration; the field, its limits and a number without a unit are in seconds */
-	TD_MILLIS, /* like TD_SECONDS, but in milliseconds */
+	TD_SECONDS, /* a duration; the field, its limits and a bare number are in seconds */
+	TD_MILLIS,  /* like TD_SECONDS, but in milliseconds */
 	TD_YES_NO,
 	TD_LEVEL,
 	TD_SWITCH /* takes yes or no in the file, and needs no value on the command line */

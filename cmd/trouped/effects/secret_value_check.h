@@ -1,6 +1,6 @@
 /*
- * secret_value_check.h - finds mistakes in a `header` line of the secrets file that a receiver would
- * only report as HTTP 401: comments, placeholders, stray quotes and invisible characters.
+ * secret_value_check.h - finds mistakes in a `header` line of the secrets file that a receiver
+ * would only report as HTTP 401: comments, placeholders, stray quotes and invisible characters.
  *
  * Threads:  any.
  */

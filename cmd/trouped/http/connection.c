@@ -357,7 +357,7 @@ static void http_conn_ready(struct td_net_conn *base, int events);
 
 /* Rejects a connection that is over the limit. First serves any input that has arrived, because
  * closing with unread input would reset the connection. Then responds with 503, unless the
- * connection has been admitted meanwhile or a request has begun. */
+ * connection has been admitted meanwhile or a request's whole header has arrived. */
 static void http_conn_reject(struct td_net_conn *base)
 {
 	struct td_http_conn *conn = http_conn_of(base);

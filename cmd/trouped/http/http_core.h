@@ -62,10 +62,10 @@ struct td_http_server {
 	/* When a readiness check asked the shard threads for their status; 0 once they have
 	 * responded. */
 	uint64_t status_asked_ms;
+	/* The last result of /health/ready, for each role that a probe can name. */
 	struct td_ready_cache {
 		uint64_t at_ms;
 		bool ready;
-		/* The last result of /health/ready, for each role that a probe can name. */
 	} ready_cache[3];
 	/* Scratch space of sse.c. */
 	struct ac_codec codec;

@@ -353,9 +353,9 @@ void td_request_answered(struct td_request *request)
 }
 
 /* Rejects a request whose Idempotency-Key was used before with different content, since replaying
- * the first response would claim that this request was done. Returns true if it has responded. For
- * a caller with a token, the rejection is left to request_call, which first checks that the token
- * may make the call. */
+ * the first response would claim that this request was done. Returns true if it has responded.
+ * Unless the request is an upload, the rejection of a caller with a token is left to request_call,
+ * which first checks that the token may make the call. */
 static bool request_key_reused(struct td_request *request)
 {
 	if (!request->preconditions.keyed || request->match.route->builtin != NULL ||

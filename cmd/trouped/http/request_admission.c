@@ -20,9 +20,9 @@ bool td_request_wants_sse(const struct td_request *request)
 	if (accept == NULL || strcmp(request->head.method, "GET") != 0) {
 		return false;
 	}
-	/* Routes other than /v1/feed stream only if the client accepts nothing but server-sent
-	 * events. A request over the limit on streams gets a 200 with a retry delay, which a client
-	 * that also accepts JSON would mistake for success. */
+	/* On routes other than /v1/feed, admission treats a request as a stream only if the client
+	 * accepts nothing but server-sent events. A stream over a limit gets a 200 with a retry
+	 * delay, which a client that also accepts JSON would mistake for success. */
 	return strcmp(request->path, "/v1/feed") == 0 ? strstr(accept, "text/event-stream") != NULL
 						      : strcmp(accept, "text/event-stream") == 0;
 }

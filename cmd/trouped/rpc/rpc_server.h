@@ -122,7 +122,7 @@ void td_rpc_server_stats(const struct td_rpc_server *server, struct td_rpc_serve
  * are valid until close. */
 const struct td_counters *td_rpc_server_counters(const struct td_rpc_server *server);
 
-/* Completes a node's status, which is JSON without blanks between its tokens: adds the views and the
+/* Completes a node's status, which is JSON without blanks between tokens: adds the views and the
  * alerts, redacts what the caller may not see, and follows each renamed field with a copy under its
  * conventional name, such as "alerts" for "troubles". */
 void td_status_complete(struct pr_buffer *status, const struct td_view_hooks *views,

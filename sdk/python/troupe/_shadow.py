@@ -62,7 +62,7 @@ class Shadow:
         """Begins a transaction that writes the shadow."""
 
     def leave(self) -> None:
-        """Ends the transaction of `enter`, and raises CannotShadow if it has touched the live tables."""
+        """Runs before the commit, and raises CannotShadow if the transaction has touched the live tables."""
 
     def explain(self, error: BaseException) -> str:
         """Why the function has failed, if that is because it ran in the shadow."""

@@ -56,7 +56,7 @@ export abstract class Shadow {
   /** Begins a transaction that writes the shadow. */
   enter?(db: Statements): Promise<void>;
 
-  /** Ends the transaction of `enter`, and throws CannotShadow if it has touched the live tables. */
+  /** Runs before the commit, and throws CannotShadow if the transaction has touched the live tables. */
   leave?(db: Statements): Promise<void>;
 
   /** The database that writes the shadow. */
