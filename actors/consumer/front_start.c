@@ -19,8 +19,9 @@
 
 #define RETRY_MS  100u
 /* If a process manager joins with the same code as one of another name, it may have been renamed.
- * Its Join waits this long to see whether the worker also joins under the old name. */
-#define BESIDE_MS 2000u
+ * Its Join waits this long to see whether the worker also calls under the old name. That news can
+ * take a poll of the worker, a poll of its relay, and WATCH_MS. */
+#define BESIDE_MS 3000u
 #define WATCH_MS  200u
 
 /* ---- the first position ---- */
