@@ -333,7 +333,7 @@ static void listing_registry_answered(struct ac_call *call)
 		const Troupe__Consumer__Registration *entry =
 			listing_unpack(listing, &troupe__consumer__registration__descriptor,
 				rt_bytes_of(value->data, value->len));
-		if (entry != NULL && !entry->projection) {
+		if (entry != NULL && !entry->projection && entry->n_releases > 0) {
 			listing->names[listing->name_count++] = entry->name;
 		}
 	}
