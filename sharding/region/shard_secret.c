@@ -38,7 +38,11 @@ static bool secret_probe(struct sh_secret *secret, struct ps_store *store, uint6
 		return true;
 	}
 	bool has = sh_control_secret(bytes, secret->words);
-	secret->found = secret->found || has;
+	if (has) {
+		/* Earlier probes that failed were at higher offsets, and no longer matter. */
+		secret->found = true;
+		secret->err = RT_OK;
+	}
 	rt_bytes_free(bytes);
 	return has;
 }
