@@ -10,9 +10,10 @@
 
 #include "proto/json.h"
 
-/* Appends the text and escape sequences of one frame, for a terminal with `rows` lines. `content`
- * may be empty; `error` is shown below it. Both must have passed the filter of terminal.h. */
+/* Appends the text and escape sequences of one frame, for a terminal with `rows` lines of at least
+ * two `columns`. Longer lines are wrapped. `content` may be empty; `error` is shown below it. Both
+ * must have passed the filter of terminal.h. */
 void tr_frame_add(const struct pr_buffer *content, const struct pr_buffer *error, size_t rows,
-	struct pr_buffer *out);
+	size_t columns, struct pr_buffer *out);
 
 #endif

@@ -69,6 +69,12 @@ static enum tr_exit cli_run(struct tr_options *options)
 		if (code != TR_DONE) {
 			return code;
 		}
+		/* A log grows at its end, which a redrawn screen would cut off. */
+		if (options->watch && (command->flags & TR_FLAG_WATCH) != 0 &&
+			(command->flags & TR_FLAG_FOLLOW) != 0 && tr_is_for_people(options) &&
+			!options->backwards && options->limit == 0) {
+			options->follow = true;
+		}
 		/* Repeat only a command that has --watch: the parser accepts any option before the
 		 * command's name, even for a command that changes data. --follow already waits for
 		 * changes. */

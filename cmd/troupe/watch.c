@@ -104,7 +104,7 @@ static enum tr_exit watch_draw(const struct tr_options *options, struct pr_buffe
 	*content = replaces ? fresh : *content;
 	tr_table_add_lines(&notices, &error, TR_PLAIN);
 	pr_buffer_str(&frame, HIDE_CURSOR);
-	tr_frame_add(content, &notices, terminal_rows(), &frame);
+	tr_frame_add(content, &notices, terminal_rows(), tr_terminal_columns(), &frame);
 	pr_buffer_str(&frame, SHOW_CURSOR);
 	(void)tr_terminal_control(stdout, rt_bytes_of(frame.data, frame.size));
 	pr_buffer_clear(&frame);

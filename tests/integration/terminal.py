@@ -201,6 +201,18 @@ class Filled(Case):
         self.assertEqual(run_troupe("events", "no-slash", "--watch", url=self.node.url).code, USAGE)
         self.assertEqual(self.piped("--watch", "send", "account/ann", "Deposit", '{"amount": 1}').count("\n"), 1)
 
+    def test_watch_wraps_a_long_line_and_erases_no_character_of_it(self) -> None:
+        text = on_screen(self.node.url, "state", "account/ann", "--watch", columns=40, leave=lambda t: "\033[J" in t)
+        rows = text.split("\033[H")[1].split("\033[J")[0].splitlines()
+        self.assertEqual({len(row) for row in rows[:-1]}, {40})
+        self.assertEqual(json.loads("".join(rows).removesuffix("\033[K"))["id"], "ann")
+
+    def test_watch_shows_the_end_of_a_log_that_is_longer_than_the_screen(self) -> None:
+        for amount in [1] * 50 + [4711]:
+            self.piped("send", "account/" + self.IDS[1], "Deposit", json.dumps({"amount": amount}))
+        self.assertIn("4711", on_screen(self.node.url, "events", "account/" + self.IDS[1], "--watch",
+                                        leave=lambda text: "4711" in text or "more lines" in text))
+
 
 class Worked(unittest.TestCase):
     def test_a_view_in_workers_is_explained(self) -> None:

@@ -131,16 +131,22 @@ static void a_frame_overwrites_and_clears_only_the_rest(void **state)
 	(void)state;
 	struct pr_buffer picture = {0}, trouble = {0}, out = {0};
 	pr_buffer_str(&picture, "one\ntwo\nthree\nfour\n");
-	tr_frame_add(&picture, &trouble, 24, &out);
+	tr_frame_add(&picture, &trouble, 24, 80, &out);
 	pr_buffer_add(&out, "", 1);
 	assert_string_equal(
 		out.data, "\033[Hone\033[K\r\ntwo\033[K\r\nthree\033[K\r\nfour\033[K\r\n\033[J");
 	out.size = 0;
 	pr_buffer_str(&trouble, "no status\n");
-	tr_frame_add(&picture, &trouble, 5, &out);
+	tr_frame_add(&picture, &trouble, 5, 80, &out);
 	pr_buffer_add(&out, "", 1);
 	assert_string_equal(out.data, "\033[Hone\033[K\r\ntwo\033[K\r\n... 2 more lines\033[K\r\n"
 				      "no status\033[K\r\n\033[J");
+	out.size = picture.size = trouble.size = 0;
+	pr_buffer_str(&picture, "\033[1mfull\033[0m\n\nwrapped\n");
+	tr_frame_add(&picture, &trouble, 24, 4, &out);
+	pr_buffer_add(&out, "", 1);
+	assert_string_equal(
+		out.data, "\033[H\033[1mfull\033[0m\r\n\033[K\r\nwrap\r\nped\033[K\r\n\033[J");
 	pr_buffer_clear(&picture);
 	pr_buffer_clear(&trouble);
 	pr_buffer_clear(&out);
