@@ -11,11 +11,11 @@ const struct tr_command tr_commands[] = {
 		"troupe send account/alice Deposit '{\"amount\": 1000000}'\n"
 		"troupe send account/alice WithdrawAtm '{\"amount\": 5}' + \\\n"
 		"  account/bob Deposit '{\"amount\": 5}'\n",
-		2, TR_WORDS_MAX, TR_FLAG_CLIENT | TR_FLAG_SEND, tr_send},
+		2, TR_WORDS_MAX, TR_FLAG_CLIENT | TR_FLAG_SEND | TR_FLAG_JSON, tr_send},
 	{"query", "TYPE/ID QUERY [JSON]", "send a read-only query to an entity",
 		"A query sees only committed events, and writes nothing.\n",
-		"troupe query account/alice Balance\n", 2, 3, TR_FLAG_CLIENT | TR_FLAG_READ,
-		tr_query},
+		"troupe query account/alice Balance\n", 2, 3,
+		TR_FLAG_CLIENT | TR_FLAG_READ | TR_FLAG_JSON, tr_query},
 	{"events", "TYPE/ID", "read an entity's events",
 		"Prints the oldest first. A pipe gets one line of JSON for each event.\n",
 		"troupe events account/alice --from 3 --follow\n"
@@ -42,7 +42,7 @@ const struct tr_command tr_commands[] = {
 		"troupe feed --tag refund --part 0/4\n",
 		0, 0,
 		TR_FLAG_CLIENT | TR_FLAG_FROM | TR_FLAG_LIMIT | TR_FLAG_FOLLOW | TR_FLAG_FILTER |
-			TR_FLAG_NARROW,
+			TR_FLAG_NARROW | TR_FLAG_JSON,
 		tr_feed},
 	{"view", "PROJECTION QUERY [NAME=VALUE]...", "query the view of a projection",
 		"A pipe gets the rows as JSON lines. One JSON object may replace the NAME=VALUE\n"

@@ -23,7 +23,7 @@ static enum tr_exit cli_explain(const char *name)
 		return TR_DONE;
 	}
 	tr_help(stderr);
-	return TR_USAGE;
+	return TR_FAIL(TR_USAGE, "unknown command \"%s\"", name);
 }
 
 /* Runs `troupe help [WORD [WORD]]`. */

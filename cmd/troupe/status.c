@@ -244,6 +244,9 @@ static void status_add_consumers(struct tr_table *table, const json_t *consumers
 		const uint64_t own_ms = cmd_count_of(one, PR_FIELD(lagMs));
 		lag_ms = own_ms > lag_ms ? own_ms : lag_ms;
 		grave = grave || tr_table_state_style(state) == TR_RED;
+		if (cmd_text_is(one, PR_FIELD(kind), "outlet") && strcmp(state, "no worker") == 0) {
+			state = "no node";
+		}
 		if (strcmp(state, "running") != 0) {
 			lacks_lag =
 				lacks_lag || json_is_null(json_object_get(one, PR_FIELD(lagMs)));

@@ -3,6 +3,7 @@
 
 #include <locale.h>
 #include <stdarg.h>
+#include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/ioctl.h>
@@ -28,7 +29,9 @@ struct filter {
 
 static FILE *raw_stdout, *raw_stderr; /* the original streams; NULL until tr_terminal_filter */
 static bool is_terminal, is_smart, has_colour; /* about standard output */
-static locale_t utf8;                          /* a UTF-8 locale for wcwidth, or 0 */
+static bool is_dumb;
+static atomic_size_t progress_size; /* bytes of the last progress line */
+static locale_t utf8;               /* a UTF-8 locale for wcwidth, or 0 */
 
 static void filter_end_character(struct filter *filter)
 {
@@ -130,7 +133,8 @@ void tr_terminal_filter(void)
 	/* NOLINTNEXTLINE(concurrency-mt-unsafe): no thread has started */
 	const char *term = getenv("TERM"), *no_colour = getenv("NO_COLOR");
 	is_terminal = isatty(STDOUT_FILENO) == 1;
-	is_smart = is_terminal && (term == NULL || strcmp(term, "dumb") != 0);
+	is_dumb = term != NULL && strcmp(term, "dumb") == 0;
+	is_smart = is_terminal && !is_dumb;
 	has_colour = is_smart && (no_colour == NULL || no_colour[0] == '\0');
 	utf8 = is_terminal ? newlocale(LC_CTYPE_MASK, "C.UTF-8", (locale_t)0) : (locale_t)0;
 	raw_stdout = stdout;
@@ -202,15 +206,22 @@ void tr_terminal_progress(const char *format, ...)
 	va_start(args, format);
 	pr_buffer_str(&line, "\r");
 	tr_escape_vprintf(&line, format, args);
-	pr_buffer_str(&line, "\033[K");
 	va_end(args);
+	/* A dumb terminal cannot erase, so spaces cover the rest of the previous line. */
+	const size_t previous = atomic_exchange(&progress_size, line.size);
+	pr_buffer_printf(&line, "%*s",
+		is_dumb && previous > line.size ? (int)(previous - line.size) : 0,
+		is_dumb ? "" : "\033[K");
 	(void)tr_terminal_control(stderr, rt_bytes_of(line.data, line.size));
 	pr_buffer_clear(&line);
 }
 
 void tr_terminal_clear_progress(void)
 {
-	(void)tr_terminal_control(stderr, rt_bytes_str("\r\033[K"));
+	tr_terminal_progress("%s", "");
+	if (is_dumb) {
+		(void)tr_terminal_control(stderr, rt_bytes_str("\r"));
+	}
 }
 
 void tr_terminal_error(const char *format, ...)

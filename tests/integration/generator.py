@@ -127,6 +127,7 @@ class Generator(unittest.TestCase):
         ours, theirs = pty.openpty()
         with tempfile.NamedTemporaryFile("w") as file, open(ours, "rb", buffering=0) as terminal:
             with subprocess.Popen(self.words("--rate", "100", "--seconds", "10m"), stdout=file, stderr=theirs,
+                                  env=os.environ | {"TERM": "xterm"},
                                   preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL)) as load:
                 os.close(theirs)
                 self.addCleanup(load.kill)

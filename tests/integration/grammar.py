@@ -405,6 +405,8 @@ class Contexts(Shell):
     def test_options_beat_the_environment_which_beats_the_context(self) -> None:
         self.sh("cd / && troupe whoami", says="saved")
         self.sh("troupe whoami", says="other", TROUPE_TOKEN=self.other)
+        self.sh("troupe context status", says="overrides the saved token", TROUPE_TOKEN=self.other)
+        self.assertEqual(self.sh("troupe context status").err, "")
         self.sh("troupe whoami --context prod", says="saved", TROUPE_TOKEN=self.other, TROUPE_URL="nonsense")
         self.sh("troupe context add second", TROUPE_URL=self.node.url, TROUPE_TOKEN=self.other,
                 TROUPE_CA=str(self.node.ca))

@@ -317,7 +317,7 @@ class Python(Case):
     def test_a_terminal_gets_a_progress_bar(self) -> None:
         ours, theirs = pty.openpty()
         process = subprocess.Popen([troupe(), "rehearse", "--timeout", "60", "--", *self.program],
-                                   env=self.environment, stdout=theirs, stderr=theirs)
+                                   env=self.environment | {"TERM": "xterm"}, stdout=theirs, stderr=theirs)
         os.close(theirs)
         with open(ours, "rb", buffering=0) as terminal:
             shown = b""

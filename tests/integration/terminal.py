@@ -163,6 +163,16 @@ class Filled(Case):
         self.assertIn("\033[32mrunning", on_screen(self.node.url, "process", "list"))
         self.assertNotIn("\033", self.piped("process", "list"))
 
+    def test_a_dumb_terminal_gets_progress_without_escape_codes(self) -> None:
+        self.assertNotIn("\033", on_screen(self.node.url, "sweep", "--dry-run", TERM="dumb"))
+
+    def test_commands_that_always_print_json_accept_the_option(self) -> None:
+        for line in "query account/ann Balance", "feed --limit 1", 'send account/ann Deposit {"amount":1}':
+            self.assertIn("seq", json.loads(self.piped(*line.split(), "--json").splitlines()[0]))
+
+    def test_help_names_an_unknown_command(self) -> None:
+        self.assertIn('unknown command "nope"', self.shown("help nope"))
+
     def test_users_text_cannot_control_the_terminal(self) -> None:
         self.assertIn(r"\u001b[2J", on_screen(self.node.url, "entities", "\033[2J", "--watch",
                                               leave=lambda text: "\033[J" in text))

@@ -377,5 +377,12 @@ enum tr_exit tr_context_status(const struct tr_options *options)
 	if (code == TR_DONE && tr_is_for_people(options)) {
 		tr_table_print(&table);
 	}
+	if (options->word_count == 0 && options->endpoint.context == NULL &&
+		current.token[0] != '\0' &&
+		(rt_text_getenv("TROUPE_TOKEN")[0] != '\0' ||
+			rt_text_getenv("TROUPE_TOKEN_FILE")[0] != '\0')) {
+		tr_terminal_error(
+			"TROUPE_TOKEN or TROUPE_TOKEN_FILE is set, and overrides the saved token");
+	}
 	return code;
 }
