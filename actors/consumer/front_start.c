@@ -168,10 +168,11 @@ static bool start_is_beside(const struct ac_survey *original, const char *name, 
 	const Troupe__Runs__WorkerStatus *worker;
 	while ((worker = ac_survey_next_worker(original, &cursor)) != NULL) {
 		const struct ac_period other = ac_survey_alive(original, &cursor);
+		/* An older node reports neither an age nor an instance. */
+		const bool has_instance = worker->age_ms != 0 && (instance | worker->instance) != 0;
 		const bool is_same =
-			instance != 0 && worker->instance != 0
-				? worker->instance == instance
-				: other.to_ms > alive.from_ms && alive.to_ms > other.from_ms;
+			has_instance ? worker->instance == instance
+				     : other.to_ms > alive.from_ms && alive.to_ms > other.from_ms;
 		if (is_same && name[0] != '\0' && strcmp(worker->name, name) == 0 &&
 			strcmp(worker->label, label) == 0 && strcmp(worker->code, code) == 0) {
 			return true;

@@ -12,6 +12,7 @@ import tarfile
 import tempfile
 import types
 import unittest
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
@@ -212,6 +213,15 @@ class Copies(OneNode):
         self.assertEqual(self.listed("twin")[0]["state"], "running")
         self.assertEqual(self.worker(code="a", instance=2).poll()["deliveries"], [])
         self.assertEqual(self.listed("ship")[0]["state"], "needs start")
+
+    def test_workers_with_and_without_an_instance_are_two_programs(self) -> None:
+        self.rename().report(leave=True)
+        old = self.worker("shipp", code="a")
+        with ThreadPoolExecutor() as pool:
+            joining = pool.submit(Worker, self.connect(), "next", code="a", instance=1)
+            while not joining.done():
+                old.poll()
+        self.assertIn("gets no events", joining.result().poll()["warning"])
 
     def test_without_an_instance_a_worker_runs_both_names_only_if_their_calls_overlap(self) -> None:
         old, self.last = self.worker("shipp", code="a"), self.open("ann")
