@@ -183,6 +183,10 @@ static enum tr_exit consumer_run_as(const struct tr_options *given, const char *
 			"consumers of several kinds have this name; write KIND/NAME, such as %s/%s",
 			consumer_likely_kind(kinds), given->words[0]);
 	}
+	if (given->projection.database != NULL && !cmd_text_is(one, PR_FIELD(kind), "projection")) {
+		return TR_FAIL(TR_USAGE, "\"%s\" is no projection, so --database does not apply",
+			given->words[0]);
+	}
 	options.words[0] = cmd_text_of(one, PR_FIELD(name));
 	if (strcmp(kind, "subscription") == 0) {
 		options.projection.database = kind;

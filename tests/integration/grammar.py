@@ -376,6 +376,7 @@ class Verbs(Shell):
         self.sh("troupe outlet add account_list --to http://127.0.0.1:%d/" % held.getsockname()[1])
         self.sh("troupe consumer remove account_list", USAGE, "write KIND/NAME")
         self.assertEqual(self.sh("troupe consumer pause outlet/account_list --json").answer["state"], "paused")
+        self.sh("troupe consumer pause outlet/account_list --database x", USAGE, "is no projection")
         self.sh("troupe consumer remove outlet/account_list")
         self.sh("troupe outlet remove --json --help")
         self.sh("troupe consumers pause account_list")

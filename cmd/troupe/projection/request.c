@@ -44,8 +44,7 @@ bool tr_projection_parse_event(const char *word, json_t *args)
 		    offset > 0;
 	if (!good) {
 		return TR_FAIL(false,
-			"expected SHARD:OFFSET or SHARD:OFFSET:INDEX as troupe projection parked "
-			"prints it, found \"%s\"",
+			"expected SHARD:OFFSET or SHARD:OFFSET:INDEX, such as 3:17, found \"%s\"",
 			word);
 	}
 	json_object_set_new(args, "shard", json_integer(shard));
