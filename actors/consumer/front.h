@@ -65,6 +65,13 @@ static inline bool ac_front_is_gated(const struct ac_consumers *host)
 	return !ac_feature_is_on(host->options.registry, AC_FEATURE_RUNS);
 }
 
+/* Returns true if the process manager gets no events because another name has started after it. */
+static inline bool ac_front_is_replaced(const struct ac_consumer *consumer)
+{
+	return consumer->entry->copy_of[0] != '\0' && consumer->entry->renames > 0 &&
+	       !consumer->front->placing;
+}
+
 /* Returns the serial number to pass to a survey (a status request to all run engines), so that this
  * call accepts only responses to requests sent from now on. Later calls of this function return the
  * same number, until the call's handler sets waiter->serial to 0. */

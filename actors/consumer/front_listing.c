@@ -86,7 +86,10 @@ const char *ac_front_state(const struct ac_consumer *consumer)
 		return "paused";
 	}
 	if (consumer->entry->copy_of[0] != '\0') {
-		return "needs start";
+		const bool is_retired = ac_front_is_replaced(consumer) &&
+					consumer->session_count == 0 &&
+					ac_survey_any_worker(front->survey) == NULL;
+		return is_retired ? "no worker" : "needs start";
 	}
 	if (ac_front_is_gated(consumer->host)) {
 		return "stalled";

@@ -7,6 +7,9 @@
  * starts. A worker that runs both has not renamed anything: one function may serve several process
  * managers, and all process managers of a C module have the same code.
  *
+ * Once a copy has started after its original, the original is held in turn as a copy of that
+ * *successor*, because a rollback would repeat the successor's commands.
+ *
  * A module that runs in the nodes is not in the registry. Each shard detects and holds such copies
  * itself (actors/consumer/runs/renames.c), and Start is forwarded to the shards.
  */
@@ -14,6 +17,7 @@
 
 #include "actors/consumer/front.h"
 #include "actors/entity/reply.h"
+#include "actors/system/progress.h"
 #include "runtime/base/log.h"
 #include "runtime/base/shell.h"
 
@@ -80,12 +84,19 @@ char *ac_front_explain_copy(const struct ac_consumer *consumer, char out[AC_FRON
 {
 	const char *name = consumer->entry->name, *original = consumer->entry->copy_of;
 	const char *word = RT_SHELL_QUOTE(name);
+	if (ac_front_is_replaced(consumer)) {
+		(void)snprintf(out, AC_FRONT_TEXT,
+			"%.128s gets no events, because %.128s has taken over from it. To roll "
+			"back, go on where that has stopped: troupe process start %.520s --after "
+			"%.520s",
+			name, original, word, RT_SHELL_QUOTE(original));
+		return out;
+	}
 	(void)snprintf(out, AC_FRONT_TEXT,
 		"%.128s gets no events yet: it has the code of the process manager %.128s, which "
 		"has handled events, and would handle them all again. If it was renamed, give it "
 		"its old name, or go on where that stopped: troupe process start %.520s --after "
-		"%.520s. Otherwise set its option start, or run: troupe process start %.520s now "
-		"(or beginning)",
+		"%.520s. Otherwise set its option start, or run: troupe process start %.520s now",
 		name, original, word, RT_SHELL_QUOTE(original), word);
 	return out;
 }
@@ -105,7 +116,8 @@ static bool start_has_code_of(
 			same = strcmp(release->types[k], join->types[k]) == 0;
 		}
 	}
-	return same && join->code[0] != '\0' && !entry->projection && entry->copy_of[0] == '\0';
+	return same && join->code[0] != '\0' && !entry->projection &&
+	       (entry->copy_of[0] == '\0' || entry->renames > 0);
 }
 
 /* Returns the entry's name if the entry has the same program code as the joining process manager,
@@ -145,12 +157,13 @@ static void start_watch(struct ac_consumer *consumer, const char *original)
 
 /* Returns true if `original`, a process manager with the same code as `consumer`, has handled
  * events. The event of the entity process/NAME that only stores its start position does not
- * count. */
+ * count, unless a predecessor has handled the events before that position. */
 static bool start_has_handled(const struct ac_consumer *consumer, const struct ac_survey *original)
 {
 	const Troupe__Consumer__Registration *other =
 		ac_claims_find_process(consumer->host, original->name);
-	bool handled = original->seq > (other != NULL && other->fresh ? 1 : 0);
+	bool handled =
+		original->seq > (other != NULL && other->fresh && other->renames == 0 ? 1 : 0);
 	for (uint32_t i = 0; !handled && i < original->shard_count; i++) {
 		handled = original->shards[i].handled;
 	}
@@ -181,6 +194,18 @@ static bool start_is_beside(const struct ac_survey *original, const char *name, 
 	return false;
 }
 
+/* Holds the process manager as a copy of front->original, or of the name that has replaced that. */
+static void start_hold(struct ac_consumer *consumer)
+{
+	char text[AC_FRONT_TEXT];
+	const char *name = consumer->front->original->name;
+	const Troupe__Consumer__Registration *other = ac_claims_find_process(consumer->host, name);
+	start_set_copy_of(
+		consumer, other != NULL && other->copy_of[0] != '\0' ? other->copy_of : name);
+	ac_survey_free(&consumer->front->original);
+	rt_log(RT_LOG_WARN, "consumer", "%s", ac_front_explain_copy(consumer, text));
+}
+
 /* Decides whether a newly registered process manager is an existing one under a new name. Fetches,
  * one after the other, the status of each process manager that has the same code. */
 static void start_check_copy(struct ac_consumer *consumer, const struct ac_consumer_waiter *waiter)
@@ -197,10 +222,7 @@ static void start_check_copy(struct ac_consumer *consumer, const struct ac_consu
 		uint64_t patience_ms = (waiter->deadline_ms - waiter->began_ms) / 2;
 		if (ac_consumers_now_ms(consumer->host) - waiter->began_ms >=
 			(patience_ms < BESIDE_MS ? patience_ms : BESIDE_MS)) {
-			char text[AC_FRONT_TEXT];
-			start_set_copy_of(consumer, original->name);
-			rt_log(RT_LOG_WARN, "consumer", "%s",
-				ac_front_explain_copy(consumer, text));
+			start_hold(consumer);
 		}
 		return;
 	}
@@ -234,11 +256,41 @@ static void start_review_copy(struct ac_consumer *consumer)
 	}
 }
 
+/* Holds the process manager if `other` has started after it, or after its last known successor. */
+static void start_yield_to(
+	struct ac_consumer *consumer, const Troupe__Consumer__Registration *other)
+{
+	Troupe__Consumer__Registration *entry = consumer->entry;
+	if (other->renames > entry->renames && other->copy_of[0] == '\0' &&
+		(other->predecessor == ac_process_key(entry->name) ||
+			(ac_front_is_replaced(consumer) &&
+				other->predecessor == ac_process_key(entry->copy_of)))) {
+		entry->renames = other->renames;
+		ac_survey_free(&consumer->front->original);
+		start_set_copy_of(consumer, other->name);
+	}
+}
+
+static void start_check_successors(struct ac_consumer *consumer)
+{
+	const struct ac_consumers *host = consumer->host;
+	const struct ac_consumer *other;
+	TAILQ_FOREACH (other, &host->consumers, in_host) {
+		start_yield_to(consumer, other->entry);
+	}
+	for (size_t i = 0; i < host->registry.other_count; i++) {
+		start_yield_to(consumer, host->registry.others[i]);
+	}
+}
+
 void ac_front_start_run(struct ac_consumer *consumer)
 {
 	struct ac_front *front = consumer->front;
 	uint64_t now = ac_consumers_now_ms(consumer->host);
 	bool listed = ac_consumer_is_listed(consumer);
+	if (listed && !front->placing) {
+		start_check_successors(consumer);
+	}
 	if (front->placing) {
 		start_place(consumer);
 	} else if (consumer->entry->copy_of[0] != '\0' &&
@@ -263,8 +315,11 @@ bool ac_front_is_positioned(struct ac_consumer *consumer, struct ac_consumer_wai
 	if (front->placing) {
 		return false;
 	}
+	start_check_successors(consumer);
 	if (front->decided || ac_consumer_is_listed(consumer)) {
-		if (consumer->entry->copy_of[0] != '\0' && says_where) {
+		/* A replaced name's option `start` was meant for its first start. */
+		if (consumer->entry->copy_of[0] != '\0' && says_where &&
+			!ac_front_is_replaced(consumer)) {
 			start_at(consumer, join->start_now, join->start_time_ms);
 		}
 		return !front->placing;
@@ -327,8 +382,9 @@ static bool start_refuse_after(struct ac_consumer_waiter *waiter, const struct a
 	if (is_unfinished) {
 		return ac_consumers_fail(waiter->call, TROUPE__CODE__CODE_REFUSED,
 			"cannot start %s after %s: that has unfinished runs, which only its own "
-			"name can finish "
-			"(troupe process runs %s); run it until they have ended, or skip them",
+			"name can finish (troupe process runs %s); run its code until they have "
+			"ended, and stop that with SIGTERM. Neither name would handle a run that "
+			"you skip",
 			waiter->name, old->name, RT_SHELL_QUOTE(old->name));
 	}
 	return sum == 0 && ac_consumers_fail(waiter->call, TROUPE__CODE__CODE_NOT_FOUND,
@@ -358,6 +414,15 @@ static bool start_after(struct ac_consumer *consumer, struct ac_consumer_waiter 
 		consumer->shards[i].origin = ac_survey_checkpoint(front->after, i);
 	}
 	ac_survey_free(&front->after);
+	if (!refused) {
+		Troupe__Consumer__Registration *entry = consumer->entry;
+		const Troupe__Consumer__Registration *old =
+			ac_claims_find_process(consumer->host, ask->arguments);
+		entry->predecessor = ac_process_key(ask->arguments);
+		entry->renames =
+			1 + (old != NULL && old->renames > entry->renames ? old->renames
+									  : entry->renames);
+	}
 	front->placing = !refused;
 	waiter->stage = 1;
 	waiter->serial = 0;

@@ -148,9 +148,9 @@ class Renamed(Case):
     """`echo` counts each event at `target`. Its new name is longer, so the module's constants move."""
     NEW = "echo_under_a_much_longer_name"
 
-    def rename(self, *flags: str) -> None:
+    def rename(self, *flags: str, name: str = NEW) -> None:
         self.node.terminate()
-        self.node.args = ["--examples", "no", "--module", module(ROUGH, f'-DECHO_NAME="{self.NEW}"', *flags)]
+        self.node.args = ["--examples", "no", "--module", module(ROUGH, f'-DECHO_NAME="{name}"', *flags)]
         self.node.start()
 
     def send(self, name: str, *ids: str) -> None:
@@ -179,6 +179,18 @@ class Renamed(Case):
                 self.deploy("")
                 self.send(self.NEW, *"abcd")
                 self.assertEqual(self.count("target"), 12 + repeats)
+
+    def test_a_rollback_waits_and_goes_on_after_the_newest_name(self) -> None:
+        self.open("", "--shards", "2")
+        self.send("echo", *"abcd")
+        names = ["echo", self.NEW, "third", "echo", self.NEW]
+        for old, name in zip(names, names[1:]):
+            self.rename(name=name)
+            self.do("a", to="target")
+            self.assertRegex(self.alert("gets no events"), rf"troupe process start {name} --after {old}\b")
+            self.troupe("process", "start", name, "--after", old)
+            self.send(name, *"abcd")
+        self.assertEqual(self.count("target"), 24)
 
     def test_it_cannot_go_on_after_a_name_with_an_unfinished_run(self) -> None:
         self.open("rough/first absent/open", "--shards", "1")

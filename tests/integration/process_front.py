@@ -180,6 +180,30 @@ class Copies(OneNode):
         self.tell("ship", "Start", arguments="shipp")
         self.assert_handles(worker)
 
+    def take_over(self, old: Worker, name: str, **join: Any) -> Worker:
+        """Deploys `name` in place of `old`, and lets it handle one event."""
+        until(self, lambda: self.saved(old.name, self.last))
+        old.report(leave=True)
+        worker = self.worker(name, code="a", worker=name, **join)
+        self.last = self.deposit("bob")
+        work = worker.poll()
+        self.assertEqual(work["deliveries"], [])
+        self.assertRegex(work["warning"], rf"troupe process start {name} --after {old.name}\b")
+        self.wait_state(name, "needs start")
+        until(self, lambda: worker.client.command(TYPE, name, "Start", {"arguments": old.name}).code == OK)
+        worker.report(worker.by_name(1)[f"bob/{self.last.seq}"])
+        until(self, lambda: self.listed(old.name)[0]["copy_of"] == name)
+        return worker
+
+    def test_a_rollback_of_a_rename_waits_and_goes_on_after_the_newest_name(self) -> None:
+        worker, self.last = self.worker("one", code="a"), self.open("bob")
+        worker.report(*worker.take())
+        worker = self.take_over(self.take_over(worker, "two"), "three")
+        until(self, lambda: self.wait_state("one", "no worker")["copy_of"] == "three")
+        worker = self.take_over(worker, "one", start_beginning=True)
+        self.tell("three", "Remove")
+        self.take_over(worker, "three")
+
     def test_the_advice_quotes_a_name_for_the_shell(self) -> None:
         self.rename()
         self.assertIn("troupe process start '$ship' --after shipp", self.worker("$ship", code="a").poll()["warning"])

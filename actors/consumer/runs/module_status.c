@@ -63,7 +63,7 @@ static void totals_add_partition(struct totals *totals, const struct ac_partitio
 	if (run != NULL) {
 		snprintf(totals->retrying, sizeof(totals->retrying), "%.599s", run->head.error);
 	}
-	if (partition->copy_of[0] != '\0') {
+	if (partition->copy_of.name[0] != '\0') {
 		ac_renames_explain(partition, totals->retrying, sizeof(totals->retrying));
 	}
 	totals->shards++;
@@ -157,7 +157,7 @@ static bool module_add_start_alert(
 	const struct ac_run_shard *shard;
 	char text[600];
 	TAILQ_FOREACH (shard, &manager->runs->led, in_led) {
-		if (manager->partitions[shard->index]->copy_of[0] != '\0') {
+		if (manager->partitions[shard->index]->copy_of.name[0] != '\0') {
 			ac_renames_explain(manager->partitions[shard->index], text, sizeof(text));
 			pr_buffer_str(out, first ? "" : ",");
 			pr_buffer_json_string(out, rt_bytes_str(text));

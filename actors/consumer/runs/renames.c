@@ -6,6 +6,9 @@
  * does not load. If there is one, the process manager gets no events from that shard until an
  * operator gives it a position with the call Start. actors/consumer/front_start.c does the same for
  * workers.
+ *
+ * The new name's checkpoint then names its predecessor. So after a rollback the old name finds its
+ * successor, and waits for a position in the same way.
  */
 #include <stdio.h>
 #include <troupe/process.h>
@@ -16,8 +19,10 @@
 struct search {
 	struct ac_run_load *load;
 	const struct ac_registry *registry;
-	uint64_t likeness;
-	char *found;
+	uint64_t likeness;     /* if not 0, search for this code, and otherwise for a successor */
+	uint32_t key, renames; /* of the name whose successor is wanted */
+	struct ac_rename *found;
+	bool has_found;
 };
 
 static bool renames_is_loaded(const struct ac_registry *registry, struct rt_bytes name)
@@ -31,33 +36,53 @@ static bool renames_is_loaded(const struct ac_registry *registry, struct rt_byte
 
 static bool renames_visit(void *arg, const struct ps_timer_row *row)
 {
-	const struct search *search = arg;
+	struct search *search = arg;
 	const struct rt_bytes name = row->timer.name;
 	if (!ac_run_process_is_good(name) || renames_is_loaded(search->registry, name)) {
 		return true;
 	}
 	const Troupe__Rows__Checkpoint *other = ac_load_unpack(
 		search->load, &troupe__rows__checkpoint__descriptor, row->timer.what);
-	if (other != NULL && other->likeness == search->likeness &&
-		(other->handled || other->offset > 0)) {
-		snprintf(search->found, AC_PROCESS_NAME_MAX + 1, "%.*s", RT_BYTES_ARG(name));
+	if (other == NULL) {
+		return false;
 	}
-	return other != NULL && search->found[0] == '\0';
+	search->has_found = search->likeness != 0 ? other->likeness == search->likeness &&
+							    (other->handled || other->offset > 0)
+						  : other->predecessor == search->key &&
+							    other->renames > search->renames;
+	if (search->has_found) {
+		snprintf(search->found->name, sizeof(search->found->name), "%.*s",
+			RT_BYTES_ARG(name));
+		search->found->renames = search->renames = other->renames;
+		search->key = ac_process_key_of(name);
+		search->likeness = 0;
+	}
+	return !search->has_found;
 }
 
 rt_err ac_renames_find(struct ac_run_load *load, const struct ac_registry *registry,
-	uint64_t likeness, char out[AC_PROCESS_NAME_MAX + 1])
+	uint64_t likeness, const Troupe__Rows__Checkpoint *own, struct ac_rename *out)
 {
-	struct search search = {load, registry, likeness, out};
+	struct search search = {.load = load,
+		.registry = registry,
+		.likeness = own == NULL ? likeness : 0,
+		.key = ac_process_key_of(load->process),
+		.renames = own == NULL ? 0 : own->renames,
+		.found = out};
 	const struct ps_timer_walk rows = {
 		load->store, load->index, renames_visit, &search, &load->info};
-	out[0] = '\0';
-	return ps_timers_named(&rows, rt_bytes_str(AC_RUNS_PID), (struct rt_bytes){0});
+	*out = (struct ac_rename){0};
+	/* Follow the successors to the last one. Each has more renames, so the loop ends. */
+	do {
+		search.has_found = false;
+		RT_TRY(ps_timers_named(&rows, rt_bytes_str(AC_RUNS_PID), (struct rt_bytes){0}));
+	} while (search.has_found);
+	return RT_OK;
 }
 
 static void renames_place(struct ac_partition *partition)
 {
-	partition->copy_of[0] = '\0';
+	partition->copy_of.name[0] = '\0';
 	partition->is_placed = partition->is_changed = true;
 	ac_partition_flush_in(partition, 0);
 }
@@ -67,7 +92,8 @@ void ac_renames_check(struct ac_partition *partition)
 	const struct ac_module *module = partition->manager->module;
 	if (module != NULL && module->likeness != partition->checkpoint.likeness) {
 		partition->checkpoint.likeness = module->likeness;
-		if (partition->has_checkpoint || partition->followed > 0) {
+		if (partition->has_checkpoint ? partition->copy_of.name[0] == '\0'
+					      : partition->followed > 0) {
 			renames_place(partition);
 		}
 	}
@@ -79,10 +105,9 @@ void ac_renames_explain(const struct ac_partition *partition, char *out, size_t 
 	snprintf(out, size,
 		"%.64s gets no events, since it has the code of %.64s and would handle the same "
 		"events again; if it is meant to be another one, start it with troupe process "
-		"start "
-		"%.64s now (or beginning); if it was renamed, go on where the old name stopped: "
+		"start %.64s now; if it was renamed, go on where the old name stopped: "
 		"troupe process start %.64s --after %.64s",
-		name, partition->copy_of, name, name, partition->copy_of);
+		name, partition->copy_of.name, name, name, partition->copy_of.name);
 }
 
 bool ac_ask_start(struct ac_ask *ask)
@@ -91,11 +116,13 @@ bool ac_ask_start(struct ac_ask *ask)
 	if (partition == NULL) {
 		return ask->is_done;
 	}
-	if (partition->copy_of[0] != '\0') {
+	if (partition->copy_of.name[0] != '\0') {
 		const uint64_t committed = ask->shard->shard->committed;
 		const uint64_t offset = ask->offset < committed ? ask->offset : committed;
 		partition->read = offset > partition->read ? offset : partition->read;
 		partition->checkpoint.offset = partition->read;
+		partition->checkpoint.predecessor = ac_process_key(partition->copy_of.name);
+		partition->checkpoint.renames = partition->copy_of.renames + 1;
 		renames_place(partition);
 	}
 	if (!ac_partition_flush(partition)) {

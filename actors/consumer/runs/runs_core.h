@@ -380,10 +380,11 @@ uint64_t ac_module_wait_since_ms(
 
 /* ---- renames.c ---- */
 /* Looks for a process manager's former name: one that the node no longer has, and under which code
- * with the hash `likeness` has handled this shard's events. Sets `out` to that name, or to "". Runs
- * on a reader thread. */
+ * with the hash `likeness` has handled this shard's events. If the process manager has a
+ * checkpoint, `own`, looks instead for such a name that has started after it. Runs on a reader
+ * thread. */
 rt_err ac_renames_find(struct ac_run_load *load, const struct ac_registry *registry,
-	uint64_t likeness, char out[AC_PROCESS_NAME_MAX + 1]);
+	uint64_t likeness, const Troupe__Rows__Checkpoint *own, struct ac_rename *out);
 /* Stores the C module's current code hash in the process manager's checkpoint. A rename is later
  * detected as a new name with the same hash. Call it when the process manager's state in a shard
  * has been loaded. */

@@ -268,6 +268,12 @@ enum ac_partition_state {
 	AC_PARTITION_RUNNING
 };
 
+/* The name under which a module's process manager has last run in a shard. */
+struct ac_rename {
+	char name[AC_PROCESS_NAME_MAX + 1]; /* "" if it has not been renamed */
+	uint32_t renames;                   /* Checkpoint.renames of that name */
+};
+
 /* One process manager in one shard that the thread leads. */
 struct ac_partition {
 	struct ac_manager *manager;
@@ -279,7 +285,7 @@ struct ac_partition {
 	bool is_placed; /* the checkpoint must be written even if its offset has not changed */
 	/* The former name of a C process manager that was renamed. While this is set, it gets no
 	 * events from this shard. */
-	char copy_of[AC_PROCESS_NAME_MAX + 1];
+	struct ac_rename copy_of;
 	uint64_t durable; /* the last checkpoint that is known to be committed */
 	/* The shard's offset as stored in the entity process/NAME, if that was past the checkpoint
 	 * and reading skipped ahead to it. */

@@ -94,7 +94,7 @@ static void sum_add_partition(struct sum *sum, const struct ac_partition *partit
 	shard->checkpoint = shard->answered =
 		partition->durable > partition->followed ? partition->durable : partition->followed;
 	shard->handled = partition->checkpoint.handled;
-	shard->needs_start = partition->copy_of[0] != '\0';
+	shard->needs_start = partition->copy_of.name[0] != '\0';
 	status->waiting += partition->checkpoint.waiting;
 	status->lag_events += partition->checkpoint.queued;
 	status->busy += (partition->read < own->shard->committed && !shard->needs_start) ||

@@ -45,7 +45,7 @@ struct start_read {
 	const struct ac_registry *registry;
 	/* hash of the C module's code, by which a renamed process manager is detected; or 0 */
 	uint64_t likeness;
-	char copy_of[AC_PROCESS_NAME_MAX + 1];
+	struct ac_rename copy_of;
 	Troupe__Rows__Checkpoint *checkpoint;
 	struct ps_due from, fronts[AC_RUN_QUEUE_ENDED + 1];
 };
@@ -80,9 +80,9 @@ static rt_err start_work(struct ac_run_load *load)
 		RT_TRY(ac_load_own_row(
 			load, load->process, &troupe__rows__checkpoint__descriptor, &checkpoint));
 		read->checkpoint = checkpoint;
-		if (checkpoint == NULL && read->likeness != 0) {
+		if (read->likeness != 0) {
 			RT_TRY(ac_renames_find(
-				load, read->registry, read->likeness, read->copy_of));
+				load, read->registry, read->likeness, checkpoint, &read->copy_of));
 		}
 		RT_TRY(ac_load_queue(load, AC_RUN_QUEUE_WAITING, (struct ps_due){0}, 0));
 		read->fronts[AC_RUN_QUEUE_WAITING] = load->next;
@@ -101,7 +101,7 @@ static void start_finish(struct ac_run_load *load)
 	if (read->is_first) {
 		partition->state = AC_PARTITION_LOADING;
 		memcpy(partition->fronts, read->fronts, sizeof(read->fronts));
-		memcpy(partition->copy_of, read->copy_of, sizeof(read->copy_of));
+		partition->copy_of = read->copy_of;
 	}
 	if (read->checkpoint != NULL) {
 		partition->checkpoint = *read->checkpoint;

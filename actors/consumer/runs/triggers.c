@@ -29,7 +29,7 @@ static bool partition_may_read(const struct ac_partition *partition)
 	const struct ac_manager *manager = partition->manager;
 	return partition->state == AC_PARTITION_RUNNING && manager->progress != NULL &&
 	       manager->registration != NULL && manager->selection.join != NULL &&
-	       partition->copy_of[0] == '\0' && !ac_manager_is_full(manager) &&
+	       partition->copy_of.name[0] == '\0' && !ac_manager_is_full(manager) &&
 	       partition_has_room(partition, 1);
 }
 

@@ -318,8 +318,7 @@ static void worker_rules_say_needs_start(
 	td_alert_list_add(out, w->kind,
 		"%s gets no events, since it has the code of %s and would handle the same events "
 		"again; if it is meant to be another one, start it with troupe process start %s "
-		"now "
-		"(or beginning); if it was renamed, go on where the old name stopped: troupe "
+		"now; if it was renamed, go on where the old name stopped: troupe "
 		"process start %s --after %s",
 		w->who, original.text, w->name.text, w->name.text, original.text);
 }
@@ -351,7 +350,13 @@ static bool worker_rules_say_unwritten(
 	const json_t *one, const struct wording *w, struct td_alert_list *out)
 {
 	bool lasts = td_count_of(one, PR_FIELD(stateMs)) >= UNOWNED_MS;
-	if (cmd_text_is(one, PR_FIELD(state), "no worker") && lasts) {
+	const char *successor = cmd_text_of(one, PR_FIELD(copyOf));
+	if (cmd_text_is(one, PR_FIELD(state), "no worker") && lasts && successor[0] != '\0') {
+		td_alert_list_add(out, w->kind,
+			"%s was renamed to %s, and holds back deletions until its old name is "
+			"removed; for details: troupe process status %s",
+			w->who, RT_SHELL_QUOTE(successor), w->name.text);
+	} else if (cmd_text_is(one, PR_FIELD(state), "no worker") && lasts) {
 		td_alert_list_add(out, w->kind, "%s has no %s; for details: troupe %s %s %s",
 			w->who,
 			w->kind == TD_OUTLET_STUCK
