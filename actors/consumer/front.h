@@ -123,12 +123,21 @@ bool ac_front_wait(struct ac_consumer_waiter *waiter, struct ac_consumer *consum
  * once all shards have responded. Fails the call, and sets waiter->finished, if a shard does not
  * respond. */
 bool ac_front_survey_name(struct ac_consumer_waiter *waiter, const char *name);
-/* Forwards Skip, Continue or Start to the engine of place.shard. `done` gets the response. */
+/* Forwards Skip, Continue or Start to the engine of place.shard. `done` gets the response.
+ * `after` is the field Ask.after. */
 void ac_front_pass_on(struct ac_consumer_waiter *waiter, const char *verb,
-	struct pr_shard_offset place, ac_request_done *done);
+	struct pr_shard_offset place, const char *after, ac_request_done *done);
 /* Prepares to remove a process manager, by saving its progress in the entity process/NAME. Returns
  * false while that is in progress. Returns true when the progress is saved, or when the call has
  * failed, in which case waiter->finished is set. */
 bool ac_front_prepare_removal(struct ac_consumer_waiter *waiter, struct ac_consumer *consumer);
+
+/* ---- succession.c ---- */
+/* Notes in the consumer's entry that it starts after the process manager `name`, and so after all
+ * predecessors of that. The caller has the entry saved. */
+void ac_succession_record(struct ac_consumer *consumer, const char *name);
+/* Returns the entry of the last process manager that has started after the consumer. Returns NULL
+ * if there is none, or if the consumer's `renames` already counts that start. */
+const Troupe__Consumer__Registration *ac_succession_find(const struct ac_consumer *consumer);
 
 #endif

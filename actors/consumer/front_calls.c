@@ -23,11 +23,12 @@ static void calls_ask_engine(struct ac_consumer_waiter *waiter, struct pr_call i
 }
 
 void ac_front_pass_on(struct ac_consumer_waiter *waiter, const char *verb,
-	struct pr_shard_offset place, ac_request_done *done)
+	struct pr_shard_offset place, const char *after, ac_request_done *done)
 {
 	const struct pr_call in = {.kind = TROUPE__KIND__KIND_COMMAND, .name = rt_bytes_str(verb)};
 	Troupe__Runs__Ask ask = TROUPE__RUNS__ASK__INIT;
 	ask.offset = place.offset;
+	ask.after = (char *)(uintptr_t)after;
 	calls_ask_engine(waiter, in, place.shard, &ask, done);
 }
 

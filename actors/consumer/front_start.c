@@ -17,7 +17,6 @@
 
 #include "actors/consumer/front.h"
 #include "actors/entity/reply.h"
-#include "actors/system/progress.h"
 #include "runtime/base/log.h"
 #include "runtime/base/shell.h"
 
@@ -194,6 +193,16 @@ static bool start_is_beside(const struct ac_survey *original, const char *name, 
 	return false;
 }
 
+/* Returns true if the process manager `name` has been replaced by one that also has the Join's
+ * code. The search for an original then looks at that successor instead. */
+static bool start_is_passed_on(
+	struct ac_consumers *host, const char *name, const Troupe__Consumers__Join *join)
+{
+	const Troupe__Consumer__Registration *entry = ac_claims_find_process(host, name);
+	entry = entry != NULL ? ac_claims_find_process(host, entry->copy_of) : NULL;
+	return entry != NULL && entry->copy_of[0] == '\0' && start_has_code_of(entry, join);
+}
+
 /* Holds the process manager as a copy of front->original, or of the name that has replaced that. */
 static void start_hold(struct ac_consumer *consumer)
 {
@@ -217,6 +226,7 @@ static void start_check_copy(struct ac_consumer *consumer, const struct ac_consu
 		return;
 	}
 	if (original != NULL && start_has_handled(consumer, original) &&
+		!start_is_passed_on(consumer->host, original->name, join) &&
 		!start_is_beside(original, join->worker, join->label, join->code, join->instance,
 			(struct ac_period){waiter->began_ms, UINT64_MAX})) {
 		uint64_t patience_ms = (waiter->deadline_ms - waiter->began_ms) / 2;
@@ -256,30 +266,13 @@ static void start_review_copy(struct ac_consumer *consumer)
 	}
 }
 
-/* Holds the process manager if `other` has started after it, or after its last known successor. */
-static void start_yield_to(
-	struct ac_consumer *consumer, const Troupe__Consumer__Registration *other)
-{
-	Troupe__Consumer__Registration *entry = consumer->entry;
-	if (other->renames > entry->renames && other->copy_of[0] == '\0' &&
-		(other->predecessor == ac_process_key(entry->name) ||
-			(ac_front_is_replaced(consumer) &&
-				other->predecessor == ac_process_key(entry->copy_of)))) {
-		entry->renames = other->renames;
-		ac_survey_free(&consumer->front->original);
-		start_set_copy_of(consumer, other->name);
-	}
-}
-
+/* Holds the process manager if another name has taken over from it. */
 static void start_check_successors(struct ac_consumer *consumer)
 {
-	const struct ac_consumers *host = consumer->host;
-	const struct ac_consumer *other;
-	TAILQ_FOREACH (other, &host->consumers, in_host) {
-		start_yield_to(consumer, other->entry);
-	}
-	for (size_t i = 0; i < host->registry.other_count; i++) {
-		start_yield_to(consumer, host->registry.others[i]);
+	const Troupe__Consumer__Registration *successor = ac_succession_find(consumer);
+	if (successor != NULL) {
+		consumer->entry->renames = successor->renames;
+		start_set_copy_of(consumer, successor->name);
 	}
 }
 
@@ -293,7 +286,7 @@ void ac_front_start_run(struct ac_consumer *consumer)
 	}
 	if (front->placing) {
 		start_place(consumer);
-	} else if (consumer->entry->copy_of[0] != '\0' &&
+	} else if (consumer->entry->copy_of[0] != '\0' && !ac_front_is_replaced(consumer) &&
 		   ac_survey_any_worker(front->survey) != NULL) {
 		start_review_copy(consumer);
 	} else if (listed) {
@@ -415,13 +408,7 @@ static bool start_after(struct ac_consumer *consumer, struct ac_consumer_waiter 
 	}
 	ac_survey_free(&front->after);
 	if (!refused) {
-		Troupe__Consumer__Registration *entry = consumer->entry;
-		const Troupe__Consumer__Registration *old =
-			ac_claims_find_process(consumer->host, ask->arguments);
-		entry->predecessor = ac_process_key(ask->arguments);
-		entry->renames =
-			1 + (old != NULL && old->renames > entry->renames ? old->renames
-									  : entry->renames);
+		ac_succession_record(consumer, ask->arguments);
 	}
 	front->placing = !refused;
 	waiter->stage = 1;
@@ -495,7 +482,7 @@ static bool start_module(struct ac_consumer_waiter *waiter, bool now)
 	}
 	if (waiter->request == NULL && waiter->start_count > 0) {
 		ac_front_pass_on(waiter, "Start", waiter->starts[waiter->start_count - 1],
-			start_module_answered);
+			ask->arguments, start_module_answered);
 	}
 	if (waiter->start_count == 0) {
 		const Troupe__Consumers__Listing nothing = TROUPE__CONSUMERS__LISTING__INIT;

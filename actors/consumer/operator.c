@@ -263,7 +263,7 @@ static bool operator_pass_on(
 	waiter->places->at[waiter->places->count++] = place;
 	waiter->stage = has_engines ? STAGE_ENGINE : STAGE_STORING;
 	if (has_engines) {
-		ac_front_pass_on(waiter, verb, place, operator_engine_answered);
+		ac_front_pass_on(waiter, verb, place, "", operator_engine_answered);
 	}
 	return !has_engines;
 }

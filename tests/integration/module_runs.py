@@ -183,14 +183,14 @@ class Renamed(Case):
     def test_a_rollback_waits_and_goes_on_after_the_newest_name(self) -> None:
         self.open("", "--shards", "2")
         self.send("echo", *"abcd")
-        names = ["echo", self.NEW, "third", "echo", self.NEW]
+        names = ["echo", self.NEW, "third", self.NEW, "echo", "third"]
         for old, name in zip(names, names[1:]):
             self.rename(name=name)
             self.do("a", to="target")
             self.assertRegex(self.alert("gets no events"), rf"troupe process start {name} --after {old}\b")
             self.troupe("process", "start", name, "--after", old)
             self.send(name, *"abcd")
-        self.assertEqual(self.count("target"), 24)
+        self.assertEqual(self.count("target"), 29)
 
     def test_it_cannot_go_on_after_a_name_with_an_unfinished_run(self) -> None:
         self.open("rough/first absent/open", "--shards", "1")

@@ -200,9 +200,17 @@ class Copies(OneNode):
         worker.report(*worker.take())
         worker = self.take_over(self.take_over(worker, "two"), "three")
         until(self, lambda: self.wait_state("one", "no worker")["copy_of"] == "three")
-        worker = self.take_over(worker, "one", start_beginning=True)
-        self.tell("three", "Remove")
-        self.take_over(worker, "three")
+        self.tell("one", "Remove")
+        self.tell("two", "Remove")
+        self.take_over(self.take_over(worker, "one", start_beginning=True), "three")
+
+    def test_of_two_names_with_one_code_each_is_renamed_by_itself(self) -> None:
+        first, second = self.worker("a1", code="a"), self.worker("a2", code="a")
+        self.last = self.open("bob")
+        first.report(*first.take())
+        second.report(*second.take(), leave=True)
+        self.take_over(first, "b1", instance=1)
+        self.assertIn("start b2 --after a2", self.worker("b2", code="a", worker="b1", instance=1).poll()["warning"])
 
     def test_the_advice_quotes_a_name_for_the_shell(self) -> None:
         self.rename()

@@ -7,7 +7,7 @@
  * operator gives it a position with the call Start. actors/consumer/front_start.c does the same for
  * workers.
  *
- * The new name's checkpoint then names its predecessor. So after a rollback the old name finds its
+ * The new name's checkpoint then records the rename. So after a rollback the old name finds its
  * successor, and waits for a position in the same way.
  */
 #include <stdio.h>
@@ -19,9 +19,8 @@
 struct search {
 	struct ac_run_load *load;
 	const struct ac_registry *registry;
-	uint64_t likeness;     /* if not 0, search for this code, and otherwise for a successor */
-	uint32_t key, renames; /* of the name whose successor is wanted */
-	struct ac_rename *found;
+	uint64_t likeness;       /* if not 0, search for this code, and otherwise for a successor */
+	struct ac_rename *found; /* the newest name so far */
 	bool has_found;
 };
 
@@ -32,6 +31,11 @@ static bool renames_is_loaded(const struct ac_registry *registry, struct rt_byte
 		process = ac_process_at(registry, i);
 	}
 	return process != NULL;
+}
+
+static uint32_t renames_first_name(const Troupe__Rows__Checkpoint *checkpoint, struct rt_bytes name)
+{
+	return checkpoint->first_name != 0 ? checkpoint->first_name : ac_process_key_of(name);
 }
 
 static bool renames_visit(void *arg, const struct ps_timer_row *row)
@@ -46,15 +50,16 @@ static bool renames_visit(void *arg, const struct ps_timer_row *row)
 	if (other == NULL) {
 		return false;
 	}
-	search->has_found = search->likeness != 0 ? other->likeness == search->likeness &&
-							    (other->handled || other->offset > 0)
-						  : other->predecessor == search->key &&
-							    other->renames > search->renames;
+	search->has_found = search->likeness != 0
+				    ? other->likeness == search->likeness &&
+					      (other->handled || other->offset > 0)
+				    : other->first_name == search->found->first_name &&
+					      other->renames > search->found->renames;
 	if (search->has_found) {
 		snprintf(search->found->name, sizeof(search->found->name), "%.*s",
 			RT_BYTES_ARG(name));
-		search->found->renames = search->renames = other->renames;
-		search->key = ac_process_key_of(name);
+		search->found->renames = other->renames;
+		search->found->first_name = renames_first_name(other, name);
 		search->likeness = 0;
 	}
 	return !search->has_found;
@@ -66,12 +71,14 @@ rt_err ac_renames_find(struct ac_run_load *load, const struct ac_registry *regis
 	struct search search = {.load = load,
 		.registry = registry,
 		.likeness = own == NULL ? likeness : 0,
-		.key = ac_process_key_of(load->process),
-		.renames = own == NULL ? 0 : own->renames,
 		.found = out};
 	const struct ps_timer_walk rows = {
 		load->store, load->index, renames_visit, &search, &load->info};
 	*out = (struct ac_rename){0};
+	if (own != NULL) {
+		out->first_name = renames_first_name(own, load->process);
+		out->renames = own->renames;
+	}
 	/* Follow the successors to the last one. Each has more renames, so the loop ends. */
 	do {
 		search.has_found = false;
@@ -110,6 +117,19 @@ void ac_renames_explain(const struct ac_partition *partition, char *out, size_t 
 		name, partition->copy_of.name, name, name, partition->copy_of.name);
 }
 
+/* Makes the process manager the successor of the name `after`. If that is "", only notes that the
+ * operator has decided on the renames so far, so that the next leader does not hold it again. */
+static void renames_record(struct ac_partition *partition, const char *after)
+{
+	const struct ac_rename *found = &partition->copy_of;
+	partition->checkpoint.renames = found->renames;
+	if (after[0] != '\0') {
+		partition->checkpoint.renames++;
+		partition->checkpoint.first_name =
+			strcmp(after, found->name) == 0 ? found->first_name : ac_process_key(after);
+	}
+}
+
 bool ac_ask_start(struct ac_ask *ask)
 {
 	struct ac_partition *partition = ac_ask_partition(ask);
@@ -121,8 +141,7 @@ bool ac_ask_start(struct ac_ask *ask)
 		const uint64_t offset = ask->offset < committed ? ask->offset : committed;
 		partition->read = offset > partition->read ? offset : partition->read;
 		partition->checkpoint.offset = partition->read;
-		partition->checkpoint.predecessor = ac_process_key(partition->copy_of.name);
-		partition->checkpoint.renames = partition->copy_of.renames + 1;
+		renames_record(partition, ((const Troupe__Runs__Ask *)ask->message)->after);
 		renames_place(partition);
 	}
 	if (!ac_partition_flush(partition)) {

@@ -271,7 +271,7 @@ enum ac_partition_state {
 /* The name under which a module's process manager has last run in a shard. */
 struct ac_rename {
 	char name[AC_PROCESS_NAME_MAX + 1]; /* "" if it has not been renamed */
-	uint32_t renames;                   /* Checkpoint.renames of that name */
+	uint32_t first_name, renames;       /* as in the Checkpoint of that name */
 };
 
 /* One process manager in one shard that the thread leads. */
