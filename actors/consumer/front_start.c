@@ -386,6 +386,29 @@ static bool start_refuse_after(struct ac_consumer_waiter *waiter, const struct a
 				   waiter->name, old->name);
 }
 
+/* Returns true if the process manager may start after `old`. It may not if a third name has
+ * taken over from `old` and has no worker any more, because the caller then replaces that name.
+ * Returns false while that is unknown, and with waiter->finished set if the call has failed. */
+static bool start_is_after_newest(struct ac_consumer_waiter *waiter, const char *old)
+{
+	const Troupe__Consumer__Registration *entry = ac_claims_find_process(waiter->host, old);
+	if (entry == NULL || entry->renames == 0 || entry->copy_of[0] == '\0' ||
+		strcmp(entry->copy_of, waiter->name) == 0) {
+		return true;
+	}
+	if (!ac_front_survey_name(waiter, entry->copy_of)) {
+		return false;
+	}
+	waiter->finished =
+		ac_survey_any_worker(waiter->survey) == NULL &&
+		ac_consumers_fail(waiter->call, TROUPE__CODE__CODE_REFUSED,
+			"cannot start %s after %s: %s has taken over from that, and its events "
+			"would be handled again; use --after %s",
+			waiter->name, old, entry->copy_of, RT_SHELL_QUOTE(entry->copy_of));
+	ac_survey_free(&waiter->survey);
+	return !waiter->finished;
+}
+
 /* Handles `start --after NAME`, which starts this process manager at the checkpoints of the process
  * manager NAME. Returns true if the call has failed. Advances waiter->stage once those checkpoints
  * are known. */
@@ -399,8 +422,9 @@ static bool start_after(struct ac_consumer *consumer, struct ac_consumer_waiter 
 	if (front->after == NULL) {
 		front->after = ac_survey_new(consumer->host, consumer, ask->arguments);
 	}
-	if (!ac_survey_is_complete(front->after, ac_front_serial(waiter))) {
-		return false;
+	if (!ac_survey_is_complete(front->after, ac_front_serial(waiter)) ||
+		!start_is_after_newest(waiter, ask->arguments)) {
+		return waiter->finished;
 	}
 	bool refused = start_refuse_after(waiter, front->after);
 	for (uint32_t i = 0; !refused && i < ac_consumer_shard_count(consumer); i++) {

@@ -204,6 +204,17 @@ class Copies(OneNode):
         self.tell("two", "Remove")
         self.take_over(self.take_over(worker, "one", start_beginning=True), "three")
 
+    def test_a_name_cannot_start_after_one_that_a_third_has_replaced(self) -> None:
+        old, self.last = self.worker("one", code="a"), self.open("bob")
+        old.report(*old.take())
+        late = self.worker(code="a", worker="late")
+        third = self.take_over(old, "two")
+        until(self, lambda: self.saved("two", self.last))
+        third.report(leave=True)
+        self.assertIn("use --after two", self.tell("ship", "Start", REFUSED, arguments="one").error)
+        self.tell("ship", "Start", arguments="two")
+        self.assert_handles(late)
+
     def test_of_two_names_with_one_code_each_is_renamed_by_itself(self) -> None:
         first, second = self.worker("a1", code="a"), self.worker("a2", code="a")
         self.last = self.open("bob")
