@@ -60,6 +60,8 @@ class Case(unittest.TestCase):
         return [{name: value for name, value in item.items() if name != "place"} for item in answer.payload["items"]]
 
     def all(self) -> list[list[Any]]:
+        # A new node reports this error until its sender has polled the shard.
+        until(self, lambda: "no node sends effects" not in str(self.listed("Effects")))
         return [self.listed(what) for what in ("Timers", "Effects", "Schedules")]
 
     def ring(self, id: str) -> None:
