@@ -19,7 +19,7 @@ REPORT = re.compile(r"(WARNING|ERROR): \w+Sanitizer|: runtime error: ")
 
 _numbers = itertools.count()
 _running: dict[int, str] = {}  # process id -> marker
-_starting = threading.RLock()
+_starting = threading.Lock()
 
 
 class Run:
@@ -99,15 +99,24 @@ def kill_family(leader, marker):
 
 
 def exit_on_signals():
-    """Makes Ctrl-C, SIGTERM and a closed terminal end every running program, and then this process."""
-    def interrupted(number, _):
+    """Makes Ctrl-C, SIGTERM and a closed terminal end every running program, and then this process.
+
+    A thread does that. A signal handler could interrupt the main thread when it has started a program, and has not
+    yet added it to `_running`.
+    """
+    def wait_for_signal():
+        number = os.read(reader, 1)[0]
         with _starting:  # is never released, so no other thread starts a program
             for leader, marker in list(_running.items()):
                 kill_family(leader, marker)
             os._exit(128 + number)
 
+    reader, writer = os.pipe()
+    os.set_blocking(writer, False)
+    signal.set_wakeup_fd(writer)
+    threading.Thread(target=wait_for_signal, daemon=True).start()
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
-        signal.signal(number, interrupted)
+        signal.signal(number, lambda *_: None)
 
 
 def _wait(child: subprocess.Popen, seconds: float | None) -> tuple[int | None, float]:
