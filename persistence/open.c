@@ -323,13 +323,24 @@ static bool names_a_file(const char *text)
 	       strstr(text, "CURRENT") != NULL;
 }
 
+/* Drops a record of RocksDB that was never synced, and that has failed the open with `error`.
+ * Returns false if there is none. */
+static bool open_drop_unsynced(const struct ps_store *store, const char *error)
+{
+	bool repaired = false;
+	rt_err err = ps_torn_repair(store->db_dir, &repaired);
+	if (err == RT_OK && !repaired) {
+		err = ps_torn_undo_ingestion(store->db_dir, store->tmp_dir, error, &repaired);
+	}
+	return err == RT_OK && repaired;
+}
+
 static rt_err open_database(struct ps_store *store, struct rt_errinfo *info)
 {
 	ps_file_names(store->db_dir, ".log", store->wal_names, sizeof(store->wal_names));
 	ps_file_names(store->db_dir, "MANIFEST-", store->manifest, sizeof(store->manifest));
 	rt_err err = missing_is_corrupt(ps_db_open(store, store->db_dir, false, info), info);
-	bool repaired = false;
-	if (err == RT_E_CORRUPT && ps_torn_repair(store->db_dir, &repaired) == RT_OK && repaired) {
+	if (err == RT_E_CORRUPT && open_drop_unsynced(store, info->text)) {
 		ps_db_close(store);
 		*info = (struct rt_errinfo){0};
 		err = missing_is_corrupt(ps_db_open(store, store->db_dir, false, info), info);

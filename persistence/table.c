@@ -3,6 +3,8 @@
 
 #include <stdio.h>
 
+#include "persistence/repair/torn_write.h"
+
 void ps_table_init(
 	struct ps_table *table, struct ps_store *store, enum ps_family family, size_t rows)
 {
@@ -121,7 +123,11 @@ rt_err ps_tables_move_in(struct ps_store *store, enum ps_family family, const ch
 		ps_health_find_file(message, file)) {
 		return ps_db_read_error(store, PS_NO_SHARD, message, info, "ingest");
 	}
-	return message == NULL ? RT_OK : ps_db_fail(store, message, info, "ingest");
+	if (message == NULL) {
+		return RT_OK;
+	}
+	ps_torn_note_ingestion(store->tmp_dir);
+	return ps_db_fail(store, message, info, "ingest");
 }
 
 rt_err ps_table_ingest(struct ps_table *table, struct rt_errinfo *info)

@@ -1,5 +1,5 @@
 /*
- * torn_write.c - finds and truncates a torn last record in RocksDB's manifest or write-ahead log.
+ * torn_write.c - finds and truncates an unsynced record in RocksDB's manifest or write-ahead log.
  */
 #include "persistence/repair/torn_write.h"
 
@@ -13,16 +13,23 @@
 #include <uv.h>
 
 #include "persistence/files.h"
+#include "proto/wire.h"
+#include "runtime/base/assert.h"
 #include "runtime/base/bytes.h"
 #include "runtime/base/log.h"
 
 /* The format of RocksDB's log files (db/log_format.h): blocks of 32 KiB, in them fragments of
  * checksum u32, size u16, type u8, data. */
-#define BLOCK       32768u
-#define HEAD        7u
-#define PAGE        4096u
-#define ZEROS_LEAST 32u /* a run of this many zeros is no coincidence */
-#define NAME_MAX_   64
+#define BLOCK            32768u
+#define HEAD             7u
+#define PAGE             4096u
+#define ZEROS_LEAST      32u /* a run of this many zeros is no coincidence */
+#define NAME_MAX_        64
+#define FAILED_INGESTION "ingestion.failed"
+#define NEW_FILE         103u /* tag of a manifest's field that adds a file: level, number, ... */
+/* RocksDB syncs the records of concurrent jobs together, and abandons the manifest if that fails.
+ * So a failed ingestion is among this many last records. */
+#define GROUP_RECORDS    8u
 
 enum type {
 	ZERO = 0,
@@ -131,7 +138,47 @@ static size_t find_torn(const struct rt_bytes *file)
 	return file->size;
 }
 
-static rt_err repair_open(const char *path, int fd, bool *out_repaired)
+static bool record_adds_file(struct rt_bytes record, uint64_t number)
+{
+	uint8_t varint[10];
+	const size_t size = (size_t)(pr_varint_put(varint, number) - varint);
+	for (size_t at = 0; at + 2 + size <= record.size; at++) {
+		if (record.data[at] == NEW_FILE &&
+			memcmp(record.data + at + 2, varint, size) == 0) {
+			return true;
+		}
+	}
+	return false;
+}
+
+/* Returns the offset of the manifest's record that adds the table file `number`, or file->size if
+ * that is none of the last records. */
+static size_t find_ingestion(const struct rt_bytes *file, uint64_t number)
+{
+	uint8_t *record = RT_MUST(malloc(file->size));
+	size_t size = 0, start = 0, found = file->size, later = 0, at = next_head(file, 0);
+	struct fragment part;
+	for (; at < file->size && (part = torn_look(file, at)).good;
+		at = next_head(file, at + part.size)) {
+		if (part.type == FULL || part.type == FIRST) {
+			start = at;
+			size = 0;
+			later++;
+		}
+		memcpy(record + size, file->data + at + HEAD, part.size - HEAD);
+		size += part.size - HEAD;
+		if ((part.type == FULL || part.type == LAST) &&
+			record_adds_file(rt_bytes_of(record, size), number)) {
+			found = start;
+			later = 0;
+		}
+	}
+	free(record);
+	return later < GROUP_RECORDS ? found : file->size;
+}
+
+/* Drops the ingestion of the table file `missing`, or a torn last record if that is 0. */
+static rt_err repair_open(const char *path, int fd, uint64_t missing, bool *out_repaired)
 {
 	struct stat stat;
 	if (fstat(fd, &stat) != 0 || stat.st_size == 0) {
@@ -143,26 +190,26 @@ static rt_err repair_open(const char *path, int fd, bool *out_repaired)
 		return RT_E_IO;
 	}
 	struct rt_bytes file = {data, size};
-	size_t from = find_torn(&file);
+	size_t from = missing != 0 ? find_ingestion(&file, missing) : find_torn(&file);
 	munmap(data, size);
 	if (from == size) {
 		return RT_OK;
 	}
 	*out_repaired = true;
 	rt_log(RT_LOG_WARN, "store",
-		"%s: the last record was never synced and is half-written after a power cut; %zu "
-		"bytes from %zu on are dropped",
-		path, size - from, from);
+		"%s: the last record was never synced and %s; %zu bytes from %zu on are dropped",
+		path, missing != 0 ? "names deleted files" : "is half-written after a power cut",
+		size - from, from);
 	return ftruncate(fd, (off_t)from) == 0 && fsync(fd) == 0 ? RT_OK : RT_E_IO;
 }
 
-static rt_err torn_repair(const char *dir, const char *name, bool *out_repaired)
+static rt_err torn_repair(const char *dir, const char *name, uint64_t missing, bool *out_repaired)
 {
 	char *path = ps_path(dir, name);
 	int fd = open(path, O_RDWR | O_CLOEXEC);
 	rt_err err = RT_OK;
 	if (fd >= 0) { /* Skip a file that cannot be opened; the store's open will report it. */
-		err = repair_open(path, fd, out_repaired);
+		err = repair_open(path, fd, missing, out_repaired);
 		close(fd);
 	}
 	free(path);
@@ -206,8 +253,35 @@ rt_err ps_torn_repair(const char *dir, bool *out_repaired)
 	*out_repaired = false;
 	manifest_name(dir, name);
 	if (name[0] != '\0') {
-		RT_TRY(torn_repair(dir, name, out_repaired));
+		RT_TRY(torn_repair(dir, name, 0, out_repaired));
 	}
 	newest_wal_name(dir, name);
-	return name[0] == '\0' ? RT_OK : torn_repair(dir, name, out_repaired);
+	return name[0] == '\0' ? RT_OK : torn_repair(dir, name, 0, out_repaired);
+}
+
+void ps_torn_note_ingestion(const char *tmp_dir)
+{
+	/* The marker is empty and is not synced, because the disk is failing. */
+	char *path = ps_path(tmp_dir, FAILED_INGESTION);
+	const int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
+	if (fd >= 0) {
+		close(fd);
+	}
+	free(path);
+}
+
+rt_err ps_torn_undo_ingestion(
+	const char *dir, const char *tmp_dir, const char *error, bool *out_repaired)
+{
+	char name[NAME_MAX_];
+	const char *end = strstr(error, ".ldb: No such file");
+	end = end != NULL ? end : strstr(error, ".sst: No such file");
+	const char *slash = end != NULL ? memrchr(error, '/', (size_t)(end - error)) : NULL;
+	const uint64_t missing = slash != NULL ? strtoull(slash + 1, NULL, 10) : 0;
+	*out_repaired = false;
+	if (missing == 0 || !ps_file_read_text(tmp_dir, FAILED_INGESTION, name, sizeof(name))) {
+		return RT_OK;
+	}
+	manifest_name(dir, name);
+	return name[0] == '\0' ? RT_OK : torn_repair(dir, name, missing, out_repaired);
 }

@@ -22,4 +22,13 @@
  * HIGHWATER (legacy_format.h). May return RT_E_IO. */
 RT_NODISCARD rt_err ps_torn_repair(const char *dir, bool *out_repaired);
 
+/* If RocksDB cannot sync the manifest's record of an ingestion, it deletes the ingested files. The
+ * record may still be read, and RocksDB then refuses to open for lack of those files. The first
+ * function leaves a marker in `tmp_dir` after a failed ingestion. If that marker exists, the second
+ * truncates the manifest in `dir` before the record that adds the file which `error`, the text of a
+ * failed open, names. */
+void ps_torn_note_ingestion(const char *tmp_dir);
+RT_NODISCARD rt_err ps_torn_undo_ingestion(
+	const char *dir, const char *tmp_dir, const char *error, bool *out_repaired);
+
 #endif

@@ -18,6 +18,7 @@
 static char fault_file[32]; /* part of the path; set while no call is under way */
 static _Atomic int fault_errno;
 static _Atomic int fault_hits;
+static _Atomic int fault_spared; /* so many matching calls succeed first */
 static _Atomic bool fault_sync, fault_write;
 
 static bool hit(int fd, const _Atomic bool *which)
@@ -34,6 +35,9 @@ static bool hit(int fd, const _Atomic bool *which)
 	}
 	path[size] = '\0';
 	if (strstr(path, "troupe-store-") == NULL || strstr(path, fault_file) == NULL) {
+		return false;
+	}
+	if (atomic_fetch_sub(&fault_spared, 1) > 0) {
 		return false;
 	}
 	atomic_fetch_add(&fault_hits, 1);
@@ -315,6 +319,24 @@ static void a_pass_that_cannot_write_fails_the_store(void **state)
 	}
 }
 
+/* The manifest names the new table files, although RocksDB has reported a failure. */
+static void a_pass_whose_manifest_is_written_but_not_synced_loses_nothing(void **state)
+{
+	struct world *world = *state;
+	struct rt_errinfo info = {0};
+	for (uint32_t shard = 0; shard < WORLD_LOGS; shard++) {
+		world_commit(world, shard, 50);
+	}
+	fault_spared = 1; /* The first sync only reserves the numbers of the files. */
+	arm("MANIFEST", EIO, true, false);
+	assert_err(ps_checkpoint_step(world->store, true, NULL, &info), RT_E_IO);
+	assert_non_null(strstr(info.text, "ingest"));
+	world_crash(world);
+	disarm();
+	world_open(world);
+	everything_acknowledged_is_there(world);
+}
+
 static void a_pass_without_room_is_tried_again(void **state)
 {
 	struct world *world = *state;
@@ -559,6 +581,7 @@ int main(void)
 		TEST(a_chunk_that_cannot_be_written),
 		TEST(a_chunk_without_room),
 		TEST(a_pass_that_cannot_write_fails_the_store),
+		TEST(a_pass_whose_manifest_is_written_but_not_synced_loses_nothing),
 		TEST(a_pass_without_room_is_tried_again),
 		TEST(what_meets_a_full_disk_first_tells_the_others),
 		TEST(a_wipe_that_is_cut_off_is_ended_by_an_open),
