@@ -110,6 +110,10 @@ class Deploys(ClusterTest):
             for id in self.ids * EVENTS:
                 self.assertEqual(self.client.command(type_of(name), id, "Buy", {}).code, OK)
 
+    def store_snapshots(self):
+        """Snapshots are written in the background, and a clean stop waits for them."""
+        self.nodes[0].restart()
+
     def stop_workers(self, keep=0):
         while len(self.workers) > keep:
             with self.workers.pop(0) as worker:
@@ -187,8 +191,10 @@ class StateChecks(Deploys):
 
     def test_the_next_release_brings_no_retired_snapshot_back(self):
         self.begin(1, {"file.py": CHANGES["file.py"]})
+        self.store_snapshots()
         self.deploy(2)
         until(self, lambda: self.client.query("file-py", "a", "Show", {}).payload == 2 * EVENTS)
+        self.assertEqual(self.types()[0]["releases"][0]["retirements"], 1)
         with mock.patch(__name__ + ".PYTHON", PYTHON.replace("return self.points", "return -self.points")):
             self.deploy(2)
         self.assertEqual(self.points(), {-2 * EVENTS})
@@ -208,6 +214,7 @@ class StateChecks(Deploys):
 
     def test_a_history_that_no_longer_replays_is_named_and_its_error_is_not_logged(self):
         self.begin(1, {"file.py": ("", '[1, 1][int(open("../rate").read()) if self.context.seq == 1 else 0]')})
+        self.store_snapshots()
         self.deploy(2)
         until(self, lambda: self.points() == {EVENTS} and self.alerts())
         self.assertIn("cannot be replayed", self.alerts()[0])
