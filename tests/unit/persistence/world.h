@@ -114,7 +114,7 @@ static inline void world_crash_copy(struct world *world, char copy[80])
 	char command[1000];
 	snprintf(copy, 80, "%s.copy", world->dir);
 	snprintf(command, sizeof(command),
-		"rm -rf '%s' && mkdir -p '%s/db' && cp '%s/db/CURRENT' '%s/db' && "
+		"rm -rf '%s' && mkdir -p '%s/db' && cat '%s/db/CURRENT' > '%s/db/CURRENT' && "
 		"cp '%s'/db/\"$(cat '%s/db/CURRENT')\" '%s/db' && "
 		"(cp -rn '%s/.' '%s' 2>/dev/null; rm -f '%s/db/LOCK')",
 		copy, copy, world->dir, copy, world->dir, copy, copy, world->dir, copy, copy);
