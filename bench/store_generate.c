@@ -14,6 +14,7 @@
 #include "bench/store.h"
 #include "cmd/examples/account/account.h"
 #include "cmd/examples/account/account.pb-c.h"
+#include "persistence/cache/state_log.h"
 #include "persistence/db.h"
 #include "persistence/index/snapshots.h"
 #include "persistence/table.h"
@@ -24,6 +25,8 @@
 
 #define DEPOSIT_CENTS 100u
 #define FILE_RECORDS  1000000u /* of the log in one table file */
+#define BLOCK_STATES  256u
+#define STATE_BYTES   (64 + 4 * ACCOUNT_LEDGER_KEPT)
 
 struct shard {
 	uint32_t *accounts; /* their numbers, in the order of their names */
@@ -151,43 +154,82 @@ static void write_index(struct ps_store *store, uint32_t number, const struct sh
 	free(value);
 }
 
-/* Passivation writes a snapshot at every second event. So under a steady load, half of the snapshots
- * are current, and the others are one event behind. */
-static void write_snapshots(struct ps_store *store, uint32_t number, const struct shard *shard,
-	const struct options *options)
+/* Returns the state of the shard's account number i after the event `seq`. */
+static struct ps_snapshot state_at(
+	const struct shard *shard, uint64_t i, uint64_t seq, uint8_t out[STATE_BYTES])
 {
 	Account__Kind kinds[ACCOUNT_LEDGER_KEPT];
 	int64_t deltas[ACCOUNT_LEDGER_KEPT];
-	for (size_t i = 0; i < ACCOUNT_LEDGER_KEPT; i++) {
-		kinds[i] = ACCOUNT__KIND__DEPOSIT;
-		deltas[i] = DEPOSIT_CENTS;
+	Account__State state = ACCOUNT__STATE__INIT;
+	state.open = true;
+	state.last_seq = seq;
+	state.deposits = seq - 1;
+	state.balance = (int64_t)(state.deposits * DEPOSIT_CENTS);
+	state.n_kept_kinds = state.n_kept_deltas =
+		state.deposits < ACCOUNT_LEDGER_KEPT ? state.deposits : ACCOUNT_LEDGER_KEPT;
+	for (size_t k = 0; k < state.n_kept_kinds; k++) {
+		kinds[k] = ACCOUNT__KIND__DEPOSIT;
+		deltas[k] = DEPOSIT_CENTS;
 	}
+	state.kept_kinds = kinds;
+	state.kept_deltas = deltas;
+	return (struct ps_snapshot){seq, state.deposits * shard->count + i + 1,
+		account_aggregate.snapshot_version,
+		rt_bytes_of(out, account__state__pack(&state, out))};
+}
+
+/* While memory is short, passivation writes a snapshot at every tenth event. So under a steady load
+ * the snapshots are 0 to 9 events behind. */
+static uint32_t snapshot_lag(const struct options *options, uint64_t i)
+{
+	return (uint32_t)(i % 10 % options->events);
+}
+
+static void write_snapshots(struct ps_store *store, uint32_t number, const struct shard *shard,
+	const struct options *options)
+{
 	struct ps_table table;
 	ps_table_init(&table, store, PS_SNAPSHOTS, SIZE_MAX);
 	for (uint64_t i = 0; i < shard->count; i++) {
-		Account__State state = ACCOUNT__STATE__INIT;
-		state.open = true;
-		state.last_seq = options->events - (options->events > 1 ? i % 2 : 0);
-		state.deposits = state.last_seq - 1;
-		state.balance = (int64_t)(state.deposits * DEPOSIT_CENTS);
-		state.n_kept_kinds = state.n_kept_deltas =
-			state.deposits < ACCOUNT_LEDGER_KEPT ? state.deposits : ACCOUNT_LEDGER_KEPT;
-		state.kept_kinds = kinds;
-		state.kept_deltas = deltas;
-		const struct ps_snapshot snapshot = {.seq = state.last_seq,
-			.offset = state.deposits * shard->count + i + 1,
-			.version = account_aggregate.snapshot_version};
 		struct bench_record record;
-		uint8_t key[PS_KEY_NAMED];
-		uint8_t value[PS_SNAPSHOT_HEAD + 64 + 4 * ACCOUNT_LEDGER_KEPT];
+		uint8_t key[PS_KEY_NAMED], value[PS_SNAPSHOT_HEAD + STATE_BYTES];
+		const struct ps_snapshot snapshot = state_at(shard, i,
+			options->events - snapshot_lag(options, i), value + PS_SNAPSHOT_HEAD);
 		bench_pid(&record, shard->accounts[i]);
 		const size_t key_size = ps_snapshots_row(
 			key, value, &(struct ps_id){.shard = number, .pid = record.pid}, &snapshot);
-		const size_t size = account__state__pack(&state, value + PS_SNAPSHOT_HEAD);
 		ps_table_put(&table, rt_bytes_of(key, key_size),
-			rt_bytes_of(value, PS_SNAPSHOT_HEAD + size));
+			rt_bytes_of(value, PS_SNAPSHOT_HEAD + snapshot.state.size));
 	}
 	ingest(&table);
+}
+
+/* Writes the cache of states. Under a steady load, the shards' files are at all stages between two
+ * compactions, so a share of the states that grows with the shard's number is written twice. */
+static void write_states(struct ps_store *store, uint32_t number, const struct shard *shard,
+	const struct options *options)
+{
+	struct ps_block_cursor end = {.name = ps_cache_name_of(store, number, PS_CACHE_STATES),
+		.upto = shard->count * options->events};
+	struct ps_block block = {0};
+	end.file = ps_cache_open(&end.name, true);
+	for (uint64_t left = shard->count + shard->count * number / BENCH_SHARDS; left-- > 0;) {
+		const uint64_t i = left % shard->count;
+		struct bench_record record;
+		uint8_t bytes[STATE_BYTES];
+		bench_pid(&record, shard->accounts[i]);
+		(void)ps_state_log_put(&block, record.pid,
+			&(struct ps_state){state_at(shard, i, options->events, bytes),
+				snapshot_lag(options, i)});
+		if (left % BLOCK_STATES == 0) {
+			if (!ps_block_write(&end, &block)) {
+				bench_fail("generate", "cannot write the cache of states");
+			}
+			block.size = 0;
+		}
+	}
+	ps_block_clear(&block);
+	ps_cache_release(end.file);
 }
 
 /* Writes the term of the records, this node's vote for itself, and the restart mark, without which
@@ -241,7 +283,6 @@ void bench_generate(const struct options *options)
 			write_snapshots(store, i, &shards[i], options);
 		}
 		write_raft_rows(store, i, shards[i].count * options->events);
-		free(shards[i].accounts);
 	}
 	/* Opening it again takes the positions from the rows. */
 	ps_store_close(store);
@@ -249,6 +290,10 @@ void bench_generate(const struct options *options)
 	uint64_t total = 0;
 	for (uint32_t i = 0; i < BENCH_SHARDS; i++) {
 		total += ps_store_last_offset(store, i);
+		if (options->snapshots) {
+			write_states(store, i, &shards[i], options);
+		}
+		free(shards[i].accounts);
 	}
 	ps_store_close(store);
 	free(shards);

@@ -72,6 +72,7 @@ struct ps_shard {
 	 * the watermark reaches it. */
 	uint64_t rebuild_upto;
 	struct ps_sweep_state sweep;
+	_Atomic uint32_t cache_epoch; /* see struct ps_cache_name; changes under `caches` */
 };
 
 /* The field `staged` has the offset of the last staged record in its low 48 bits. Above them are
@@ -155,7 +156,7 @@ struct ps_store {
 	struct ps_rocks rocks;
 	char *dir;           /* the data directory, as in the options */
 	char *db_dir;        /* dir/db */
-	char *tmp_dir;       /* dir/tmp: table files that await ingestion */
+	char *tmp_dir;       /* dir/tmp: caches, and table files that await ingestion */
 	char manifest[64];   /* name of the MANIFEST file found at open, before it was replaced */
 	char wal_names[200]; /* names of RocksDB's write-ahead logs found at open */
 	uint32_t format;     /* the storage format found at open, before any upgrade */
@@ -206,6 +207,7 @@ struct ps_store {
 	 * family is worth compacting. */
 	bool swept, dedupe_is_stale;
 	uv_mutex_t indexing; /* held while rows are added to RocksDB or erased */
+	uv_mutex_t caches;   /* held while a cache file is opened or dropped */
 	uv_mutex_t tails;    /* guards the shards' tails (tail.h); held only briefly */
 	/* Readers hold this lock while they get the current list of the log's table files. A repair
 	 * holds it exclusively while it has removed a file and not yet added the replacement. */

@@ -75,7 +75,7 @@ rt_err ps_dir_make(const char *dir, struct rt_errinfo *info)
 	return code == 0 ? RT_OK : ps_file_failed(info, "make directory", dir, code);
 }
 
-rt_err ps_dir_remove(const char *dir, struct rt_errinfo *info)
+rt_err ps_dir_empty(const char *dir, const char *kept, struct rt_errinfo *info)
 {
 	uv_fs_t list;
 	uv_dirent_t entry;
@@ -83,14 +83,19 @@ rt_err ps_dir_remove(const char *dir, struct rt_errinfo *info)
 	bool missing = code == UV_ENOENT;
 	while (code >= 0 && uv_fs_scandir_next(&list, &entry) == 0) {
 		char *path = ps_path(dir, entry.name);
-		code = unlink(path) == 0 ? 0 : -errno;
+		const bool keeps = kept != NULL && strncmp(entry.name, kept, strlen(kept)) == 0;
+		code = keeps || unlink(path) == 0 ? 0 : -errno;
 		free(path);
 	}
 	uv_fs_req_cleanup(&list);
-	if (code >= 0) {
-		code = rmdir(dir) == 0 ? 0 : -errno;
-	}
-	return code == 0 || missing ? RT_OK : ps_file_failed(info, "remove", dir, code);
+	return code >= 0 || missing ? RT_OK : ps_file_failed(info, "remove", dir, code);
+}
+
+rt_err ps_dir_remove(const char *dir, struct rt_errinfo *info)
+{
+	RT_TRY(ps_dir_empty(dir, NULL, info));
+	return rmdir(dir) == 0 || errno == ENOENT ? RT_OK
+						  : ps_file_failed(info, "remove", dir, -errno);
 }
 
 rt_err ps_dir_rename(const char *dir, const char *from, const char *to, struct rt_errinfo *info)

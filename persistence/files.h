@@ -27,6 +27,9 @@ uint64_t ps_file_size(const char *path, const char *ending);
 RT_NODISCARD rt_err ps_dir_make(const char *dir, struct rt_errinfo *info);
 /* Removes a directory and its files; it must have no subdirectories. Succeeds if it is missing. */
 RT_NODISCARD rt_err ps_dir_remove(const char *dir, struct rt_errinfo *info);
+/* Like ps_dir_remove, but leaves the directory, and the files whose names begin with `kept` unless
+ * that is NULL. */
+RT_NODISCARD rt_err ps_dir_empty(const char *dir, const char *kept, struct rt_errinfo *info);
 /* Renames an entry within `dir`, and syncs the rename to disk. */
 RT_NODISCARD rt_err ps_dir_rename(
 	const char *dir, const char *from, const char *to, struct rt_errinfo *info);

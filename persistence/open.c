@@ -1,6 +1,7 @@
 /* open.c - creates, opens, upgrades and closes a store, and rebuilds missing index rows. */
 #include <stdlib.h>
 
+#include "persistence/cache/file.h"
 #include "persistence/db.h"
 #include "persistence/files.h"
 #include "persistence/index/chunk.h"
@@ -41,7 +42,7 @@ static struct ps_store *store_new(const struct ps_store_options *options)
 	int failed = uv_mutex_init(&store->lock) | uv_mutex_init(&store->indexing) |
 		     uv_mutex_init(&store->tails) | uv_cond_init(&store->space) |
 		     uv_cond_init(&store->checkpoint.wake) | uv_mutex_init(&store->health.lock) |
-		     uv_rwlock_init(&store->replacing);
+		     uv_mutex_init(&store->caches) | uv_rwlock_init(&store->replacing);
 	RT_ASSERT(failed == 0);
 	store->free_low = options->free_space_low_bytes;
 	store->dir = RT_MUST(strdup(options->dir));
@@ -72,6 +73,7 @@ static void store_free(struct ps_store *store)
 	}
 	uv_cond_destroy(&store->checkpoint.wake);
 	uv_mutex_destroy(&store->tails);
+	uv_mutex_destroy(&store->caches);
 	uv_mutex_destroy(&store->health.lock);
 	uv_rwlock_destroy(&store->replacing);
 	uv_cond_destroy(&store->space);
@@ -142,6 +144,7 @@ static rt_err opening_make(struct ps_store *store, const char *fresh,
 	const struct ps_store_options *options, struct rt_errinfo *info)
 {
 	RT_TRY(ps_dir_remove(fresh, info));
+	RT_TRY(ps_dir_empty(store->tmp_dir, NULL, info)); /* may have an earlier store's caches */
 	RT_TRY(ps_db_open(store, fresh, true, info));
 	RT_TRY(write_identity(store, options, info));
 	RT_TRY(ps_journal_create(&(struct ps_journal_dir){fresh, store->id}, info));
@@ -377,8 +380,10 @@ static rt_err open_tables(
 	struct ps_store *store, const struct ps_store_options *options, struct rt_errinfo *info)
 {
 	RT_TRY(open_database(store, info));
-	RT_TRY(ps_dir_remove(store->tmp_dir, info)); /* may hold files left by a crash */
 	RT_TRY(ps_dir_make(store->tmp_dir, info));
+	/* A crash may have left files. After damage, the caches may reflect wrong records. */
+	const bool keeps = (options->keeps_caches || options->read_only) && !store->is_lenient;
+	RT_TRY(ps_dir_empty(store->tmp_dir, keeps ? PS_CACHE_PREFIX : NULL, info));
 	RT_TRY(read_identity(store, options, info));
 	store->shards = RT_MUST(calloc(store->log_count, sizeof(*store->shards)));
 	store->writing.dirty = RT_MUST(calloc(store->log_count, sizeof(*store->writing.dirty)));

@@ -67,6 +67,7 @@ struct ps_store_options {
 	/* If true, open does not index the records above the index watermark, because they may be
 	 * uncommitted. The caller runs catchup.h once it knows that they are committed. */
 	bool leave_tail;
+	bool keeps_caches; /* true for a node, which keeps the cache files current (cache/file.h) */
 };
 
 /* Opens a store, replays its journal, and rebuilds the index and dedupe rows above the index
@@ -189,6 +190,7 @@ struct ps_id {
 	struct rt_bytes pid, bytes;
 	/* With a command id: only records below this offset match; 0 for no limit. */
 	uint64_t below;
+	bool skips_plain; /* with a command id: the shard has no rows with PS_DEDUPE_PLAIN */
 };
 /* Returns, in ascending order, up to out->max offsets of the entity's records that hold events with
  * a sequence number of from_seq or more. Covers only records up to the index watermark. */
@@ -211,10 +213,10 @@ RT_NODISCARD rt_err ps_store_index_span(struct ps_store *store, const struct ps_
 uint64_t ps_dedupe_hash(uint64_t entity, struct rt_bytes id);
 #define PS_DEDUPE_PLAIN (UINT64_C(1) << 48)
 /* ps_store_dedupe_scan passes the hash and offset of every command id in a shard's deduplication
- * window to a visitor of this type, in any order. It is used to fill the in-memory filter in the
+ * window, and above the offset `after`, to a visitor of this type, in any order. It is used to fill the in-memory filter in the
  * background after a start. The visitor returns false to stop. */
 typedef bool ps_visit_id_fn(void *arg, uint64_t hash, uint64_t offset);
-RT_NODISCARD rt_err ps_store_dedupe_scan(struct ps_store *store, uint32_t shard,
+RT_NODISCARD rt_err ps_store_dedupe_scan(struct ps_store *store, uint32_t shard, uint64_t after,
 	ps_visit_id_fn *visit, void *arg, struct rt_errinfo *info);
 /* Returns, in ascending order and in a malloc'd array, up to out->max offsets in from..upto of
  * records that carry the tag. Covers only records up to the index watermark. */

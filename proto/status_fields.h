@@ -52,8 +52,8 @@ struct pr_status_fields {
 		lastDifferenceAgoMs, lastDifference, retirements, release, label, code, firstSeenMs;
 	/* threads */
 	char entityBytes, commands, queries, refused, repeated, events, recoveries, takenOver,
-		passivated, snapshots, idLookups, sweepsMissed, leaderless, groups, followers,
-		quarantined, timers, processes;
+		cachedLoads, cachedStates, stateCacheBytes, passivated, snapshots, idLookups,
+		sweepsMissed, leaderless, groups, followers, quarantined, timers, processes;
 	/* The fields inside these JSON members of a thread's status: "groups", "followers",
 	 * "quarantined", "timers" and "processes" */
 	char led, underReplicated, shortOfReplicas, zoneBound, oldBackup, unreadable, commits,

@@ -1,20 +1,15 @@
-/* dedupe.c - the hash table of recent command ids, and the Bloom filter of older ones. */
+/* dedupe.c - the hash table of recent command ids. */
 #include "actors/entity/dedupe.h"
 
-#include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "persistence/store.h"
 #include "runtime/base/array.h"
 #include "runtime/base/assert.h"
-#include "runtime/base/budget.h"
 #include "runtime/base/hash.h"
 
-#define BLOCK_WORDS 8u /* one cache line */
-#define BLOCK_BYTES 64u
-#define PROBES      5u
-#define AHEAD       12u /* how many entries ahead pruning prefetches */
+#define AHEAD 12u /* how many entries ahead pruning prefetches */
 
 struct ac_key ac_key_of(uint64_t entity, struct rt_bytes id)
 {
@@ -42,101 +37,16 @@ static uint64_t dedupe_mix(const uint8_t key[AC_KEY_BYTES])
 	return rt_hash_mix(a ^ (b << 32 | b >> 32));
 }
 
-static _Atomic uint32_t filter_blocks; /* blocks in each filter; 0 until ac_filter_fit */
-
-uint32_t ac_filter_bytes(uint32_t shard_count)
-{
-	uint64_t fit = rt_budget(RT_BUDGET_IDS) / 2 / shard_count / BLOCK_BYTES * BLOCK_BYTES;
-	return fit < AC_FILTER_BYTES ? (uint32_t)fit : AC_FILTER_BYTES;
-}
-
-void ac_filter_fit(uint32_t shard_count)
-{
-	uint32_t none = 0;
-	(void)atomic_compare_exchange_strong(
-		&filter_blocks, &none, ac_filter_bytes(shard_count) / BLOCK_BYTES);
-}
-
-/* A relaxed load suffices, because ac_filter_fit sets filter_blocks only once, before any filter's
- * bits are allocated. */
-static uint64_t filter_block_count(void)
-{
-	return atomic_load_explicit(&filter_blocks, memory_order_relaxed);
-}
-
-/* Aligns `bits` to a cache line. aligned_alloc would need a memset, which touches all pages. */
-static uint64_t *filter_words(const struct ac_filter *filter)
-{
-	return filter->bits + -((uintptr_t)filter->bits / sizeof(uint64_t)) % BLOCK_WORDS;
-}
-
-static uint64_t *filter_block(const struct ac_filter *filter, uint64_t mixed)
-{
-	return filter_words(filter) + ((mixed >> 40) * filter_block_count() >> 24) * BLOCK_WORDS;
-}
-
-void ac_filter_add(struct ac_filter *filter, uint64_t hash)
-{
-	if (filter->bits == NULL) {
-		ac_filter_fit(1);
-		filter->bits = RT_MUST(calloc(filter_block_count() + 1, BLOCK_BYTES));
-	}
-	uint64_t h = rt_hash_mix(hash);
-	uint64_t *block = filter_block(filter, h);
-	for (unsigned i = 0; i < PROBES; i++, h >>= 7) {
-		block[(h >> 3) & 7] |= UINT64_C(1) << ((h * 0x9E3779B1u >> 20) & 63);
-	}
-	filter->count++;
-	filter->plain = filter->plain || (hash & PS_DEDUPE_PLAIN) != 0;
-}
-
-static bool filter_has(const struct ac_filter *filter, uint64_t hash)
-{
-	if (filter->count == 0) {
-		return false;
-	}
-	uint64_t h = rt_hash_mix(hash);
-	const uint64_t *block = filter_block(filter, h);
-	for (unsigned i = 0; i < PROBES; i++, h >>= 7) {
-		if ((block[(h >> 3) & 7] & UINT64_C(1) << ((h * 0x9E3779B1u >> 20) & 63)) == 0) {
-			return false;
-		}
-	}
-	return true;
-}
-
-void ac_filter_merge(struct ac_filter *into, struct ac_filter *from)
-{
-	if (from->bits != NULL && into->bits != NULL) {
-		for (size_t i = 0, words = filter_block_count() * BLOCK_WORDS; i < words; i++) {
-			filter_words(into)[i] |= filter_words(from)[i];
-		}
-		into->count += from->count;
-		into->plain = into->plain || from->plain;
-		ac_filter_clear(from);
-	} else if (from->bits != NULL) {
-		*into = *from;
-		*from = (struct ac_filter){0};
-	}
-}
-
-void ac_filter_clear(struct ac_filter *filter)
-{
-	free(filter->bits);
-	*filter = (struct ac_filter){0};
-}
-
 void ac_dedupe_init(struct ac_dedupe *dedupe, uint64_t window)
 {
-	*dedupe = (struct ac_dedupe){.window = window};
+	*dedupe = (struct ac_dedupe){.filters.window = window};
 }
 
 void ac_dedupe_done(struct ac_dedupe *dedupe)
 {
 	free(dedupe->slots);
 	free(dedupe->order);
-	ac_filter_clear(&dedupe->filter[0]);
-	ac_filter_clear(&dedupe->filter[1]);
+	ac_filters_clear(&dedupe->filters);
 	*dedupe = (struct ac_dedupe){0};
 }
 
@@ -167,14 +77,7 @@ void ac_dedupe_prefetch(const struct ac_dedupe *dedupe, const struct ac_key *key
 		__builtin_prefetch(&dedupe->slots[dedupe_home(dedupe, key->bytes)]);
 		__builtin_prefetch(&dedupe->order[next]);
 	}
-	for (size_t i = 0; i < 2 && dedupe->filter[i].bits != NULL; i++) {
-		__builtin_prefetch(filter_block(&dedupe->filter[i], rt_hash_mix(key->hash)));
-	}
-}
-
-static bool has_plain(const struct ac_filter *filter, struct rt_bytes id)
-{
-	return filter->plain && filter_has(filter, ps_dedupe_hash(0, id));
+	ac_filters_prefetch(&dedupe->filters, key->hash);
 }
 
 enum ac_seen ac_dedupe_find(
@@ -187,9 +90,9 @@ enum ac_seen ac_dedupe_find(
 			return AC_SEEN_RECENT;
 		}
 	}
-	if (!dedupe->complete || filter_has(&dedupe->filter[0], key->hash) ||
-		filter_has(&dedupe->filter[1], key->hash) ||
-		has_plain(&dedupe->filter[0], key->id) || has_plain(&dedupe->filter[1], key->id)) {
+	if (!dedupe->complete || ac_filters_have(&dedupe->filters, key->hash) ||
+		(ac_filters_have_plain(&dedupe->filters) &&
+			ac_filters_have(&dedupe->filters, ps_dedupe_hash(0, key->id)))) {
 		return AC_SEEN_PERHAPS;
 	}
 	return AC_SEEN_NEVER;
@@ -244,12 +147,7 @@ void ac_dedupe_add(struct ac_dedupe *dedupe, const struct ac_key *key, uint64_t 
 	dedupe->order[position].offset = offset;
 	memcpy(dedupe->order[position].key, key->bytes, AC_KEY_BYTES);
 	dedupe->slots[dedupe_place(dedupe, key->bytes)] = position + 1;
-	if (dedupe->filter[0].count >= dedupe->window) {
-		ac_filter_clear(&dedupe->filter[1]);
-		dedupe->filter[1] = dedupe->filter[0];
-		dedupe->filter[0] = (struct ac_filter){0};
-	}
-	ac_filter_add(&dedupe->filter[0], key->hash);
+	ac_filters_add(&dedupe->filters, key->hash, offset);
 }
 
 /* Frees a hash table entry, and shifts later entries back so that no probe stops too early. */
@@ -304,7 +202,7 @@ void ac_dedupe_cut(struct ac_dedupe *dedupe, uint64_t offset)
 
 void ac_dedupe_reset(struct ac_dedupe *dedupe)
 {
-	uint64_t window = dedupe->window;
+	uint64_t window = dedupe->filters.window;
 	ac_dedupe_done(dedupe);
 	ac_dedupe_init(dedupe, window);
 }

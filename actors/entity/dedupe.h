@@ -5,13 +5,11 @@
  * A command id is scoped to its entity: commands of different entities may have the same id.
  *
  * Ids whose record is above the index watermark are kept exactly, in a hash table with the record's
- * offset. Older ids are rows on disk. Two rotating Bloom filters report "never seen" for nearly
+ * offset. Older ids are rows on disk. Bloom filters (id_filter.h) report "never seen" for nearly
  * every new id, so only retries and a few percent of false positives cost a disk read.
  *
- * Threads: the thread that owns the shard. A reader thread may call ac_filter_add on a filter that
- *          no other thread uses.
- * Memory:  about 40 bytes for each recent id. The filters take up to 2 MiB for each shard, and
- *          their pages are touched only as ids arrive.
+ * Threads: the thread that owns the shard.
+ * Memory:  about 40 bytes for each recent id.
  */
 #ifndef ACTORS_ENTITY_DEDUPE_H
 #define ACTORS_ENTITY_DEDUPE_H
@@ -19,10 +17,10 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "actors/entity/id_filter.h"
 #include "runtime/base/bytes.h"
 
-#define AC_KEY_BYTES    16u
-#define AC_FILTER_BYTES (1024u * 1024u) /* size of one filter when memory is plentiful */
+#define AC_KEY_BYTES 16u
 
 /* The lookup key of a command id. `bytes` is the id itself if it fits in 16 bytes and two hashes of
  * it otherwise, mixed with `entity` (the rt_hash of the persistence id). The key borrows `id`. */
@@ -32,25 +30,6 @@ struct ac_key {
 	struct rt_bytes id;
 };
 struct ac_key ac_key_of(uint64_t entity, struct rt_bytes id);
-
-struct ac_filter { /* one of the two Bloom filters; zeroed means empty */
-	/* ac_filter_bytes() bytes plus one cache line; NULL while the filter is empty */
-	uint64_t *bits;
-	uint64_t count;
-	/* True if the Bloom filter has hashes in the format of earlier Troupe versions, which
-	 * hashed the command id alone, without the entity. */
-	bool plain;
-};
-/* Returns the size of one filter such that the filters of `shard_count` shards stay within their
- * memory budget. A smaller filter has more false positives, and so causes more reads. */
-uint32_t ac_filter_bytes(uint32_t shard_count);
-/* Sets the size of all Bloom filters of command ids in this process, to suit `shard_count` shards.
- * Only the first call has an effect, and only if it comes before any filter is used. */
-void ac_filter_fit(uint32_t shard_count);
-/* Adds a command id to the filter. `hash` comes from ps_dedupe_hash. */
-void ac_filter_add(struct ac_filter *filter, uint64_t hash);
-void ac_filter_merge(struct ac_filter *into, struct ac_filter *from); /* empties `from` */
-void ac_filter_clear(struct ac_filter *filter);
 
 struct ac_recent {
 	uint8_t key[AC_KEY_BYTES];
@@ -66,10 +45,7 @@ struct ac_dedupe {
 	 * the CPU cache. */
 	uint32_t *slots;
 	uint32_t slot_mask;
-	struct ac_filter filter[2]; /* the newer and the older filter */
-	/* When the newer filter holds this many ids, it replaces the older one, and an empty filter
-	 * begins. */
-	uint64_t window;
+	struct ac_filters filters;
 	bool complete; /* true once the filters contain every command id on disk */
 };
 

@@ -181,7 +181,7 @@ struct ac_entity *ac_entity_get(
 	TAILQ_INSERT_HEAD(&host->uses, entity, use);
 	ac_count(&host->count.entities, 1);
 	if (here) {
-		ac_entity_load(entity, ac_passivated_get(&shard->passivated, entity->hash));
+		ac_entity_load(entity, true);
 	} else {
 		entity->proxy = ac_proxy_new(shard, entity);
 		entity->memory += sizeof(*entity->proxy);
@@ -219,19 +219,6 @@ void ac_entity_free(struct ac_entity *entity)
 	free(entity);
 }
 
-/* Remembers the offset of the entity's last record in its shard's table of passivated entities.
- * These tables may take a quarter of memory_max, for all shards together. */
-static void note_passivated(const struct ac_entity *entity)
-{
-	struct ac_host *host = entity->shard->host;
-	struct ac_passivated *table = &entity->shard->passivated;
-	const bool is_known = !entity->reload && entity->proxy == NULL;
-	host->memory -= ac_passivated_bytes(table);
-	ac_passivated_put(table, entity->hash, is_known ? entity->last_offset : 0,
-		host->memory_max / 4 / host->shard_cap);
-	host->memory += ac_passivated_bytes(table);
-}
-
 bool ac_entity_passivate(struct ac_entity *entity)
 {
 	bool held = entity->status != AC_READY || entity->pending > 0 || entity->queued > 0 ||
@@ -241,8 +228,11 @@ bool ac_entity_passivate(struct ac_entity *entity)
 		return false;
 	}
 	ac_count(&entity->shard->host->count.passivated, 1);
-	ac_snapshot_at_passivation(entity);
-	note_passivated(entity);
+	if (entity->proxy != NULL) {
+		ac_proxy_note_eviction(entity->proxy);
+	} else {
+		ac_snapshot_at_passivation(entity);
+	}
 	ac_entity_free(entity);
 	return true;
 }
@@ -274,7 +264,7 @@ static void load_again(struct ac_entity *entity)
 	entity->status = AC_LOADING;
 	entity->seq = 0;
 	entity->deleted_ms = 0;
-	ac_entity_load(entity, 0);
+	ac_entity_load(entity, false);
 }
 
 void ac_entity_update(struct ac_entity *entity)

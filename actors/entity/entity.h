@@ -31,9 +31,10 @@ struct ac_snapshots {
 	/* A snapshot that waits for its offset to be committed; its `state` is empty if there is
 	 * none. */
 	struct ps_snapshot taken;
-	uint32_t size;   /* size of the last snapshot in bytes */
-	uint32_t events; /* number of events since the last snapshot */
-	uint64_t bytes;  /* size of the events since the last snapshot */
+	bool is_for_cache; /* `taken` goes only to the cache of states, not to RocksDB */
+	uint32_t size;     /* size of the last snapshot in bytes */
+	uint32_t events;   /* number of events since the last snapshot */
+	uint64_t bytes;    /* size of the events since the last snapshot */
 };
 
 struct ac_entity {
@@ -105,9 +106,10 @@ void ac_state_init(
 	const struct troupe_aggregate *aggregate, struct rt_bytes pid, const char *id, void *state);
 void ac_state_done(const struct troupe_aggregate *aggregate, struct rt_bytes pid, void *state);
 
-/* Starts recovering the entity's state from the store (recover.c). `last_offset` comes from
- * ac_passivated_get, or is 0. */
-void ac_entity_load(struct ac_entity *entity, uint64_t last_offset);
+/* Starts recovering the entity's state from the store (recover.c). A new entity has no calls yet,
+ * and is ready on return if its state is cached. */
+void ac_entity_load(struct ac_entity *entity, bool is_new);
+void ac_entity_count_load(struct ac_entity *entity, bool is_cached);
 /* Applies the events of one stored record, up to `upto_seq`, to a state whose sequence number is
  * *seq, and advances *seq. Skips events at or below *seq. After a gap in the sequence numbers, the
  * record of a carry command (PS_BOUNDARY_BEGINS) is applied to a fresh state. */
@@ -122,13 +124,15 @@ RT_NODISCARD bool ac_restore(struct ac_codec *codec, const struct ac_type *type,
 void ac_snapshot_if_due(struct ac_entity *entity);
 /* Serializes the state into the host's codec.scratch.reply. Returns false if that fails. */
 bool ac_snapshot_encode(struct ac_entity *entity);
-/* Takes and stores a snapshot of an idle entity that is about to be freed, if that makes its next
- * load cheaper by more than it costs. */
+/* Caches the state of an idle entity that is about to be freed. Also stores a snapshot, if that
+ * makes a load without the cache cheaper by more than it costs. */
 void ac_snapshot_at_passivation(struct ac_entity *entity);
 /* Returns the sequence number at which the next snapshot is due, or 0 if none is due for now. */
 uint64_t ac_snapshot_due_at(const struct ac_entity *entity);
 /* Keeps a copy of `state`, the entity's serialized current state, as the snapshot to store next. */
 void ac_snapshot_keep(struct ac_entity *entity, struct rt_bytes state, uint32_t version);
+/* Like ac_snapshot_keep, for a state that a worker has sent for the shard's cache. */
+void ac_snapshot_keep_for_cache(struct ac_entity *entity, struct rt_bytes state, uint32_t version);
 /* A snapshot that is taken while a transaction locks the entity must wait for the record that
  * releases the lock. This function gives the snapshot that record's sequence number and offset, or
  * discards the snapshot if `seq` is 0. */

@@ -31,6 +31,7 @@ static bool prefetch_of_shard(
 	}
 	*out = (struct prefetch){.bucket = ac_shard_bucket(shard, call->hash), .hash = call->hash};
 	__builtin_prefetch(out->bucket);
+	ps_state_index_prefetch(&shard->states.index, ps_state_key(call->hash));
 	if (call->in.kind == TROUPE__KIND__KIND_COMMAND) {
 		struct ac_key key = ac_key_of(call->hash, call->in.command_id);
 		ac_dedupe_prefetch(&shard->dedupe, &key);

@@ -12,7 +12,8 @@
 #include "runtime/base/assert.h"
 #include "runtime/base/container.h"
 
-#define CALLS_MAX 128u /* most calls in one turn */
+#define CALLS_MAX  128u   /* most calls in one turn */
+#define CACHING_MS 60000u /* workers are asked for states to cache this long after an eviction */
 
 /* ---- phases ---- */
 void ac_proxy_set_phase(struct ac_proxy *proxy, enum ac_proxy_phase phase)
@@ -124,6 +125,12 @@ void ac_proxy_restart_state(struct ac_proxy *proxy)
 	struct ac_assignment assignment = ac_assignment_sibling(&proxy->assignment);
 	ac_proxy_unassign(proxy);
 	proxy->assignment = assignment;
+}
+
+void ac_proxy_note_eviction(const struct ac_proxy *proxy)
+{
+	struct ac_host *host = proxy->shard->host;
+	host->proxies.caches_until_ms = rt_thread_now_ms(host->thread) + CACHING_MS;
 }
 
 void ac_proxy_drop(struct ac_proxy *proxy, struct ac_calls *dropped)

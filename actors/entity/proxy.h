@@ -98,6 +98,10 @@ struct ac_proxy {
 	/* How many times the type's snapshots had been invalidated by the time that the worker
 	 * created this entity's state. */
 	uint32_t retirements;
+	/* How many more turns ask the worker for a state for the shard's cache, and whether the last
+	 * turn did. */
+	uint8_t cache_turns;
+	bool caches;
 	bool replays; /* the newest snapshot is unusable, so all events are replayed */
 	/* The turn in flight has only a carry command (carry.h), with a request for the entity's
 	 * state before and after it. The two states are compared to check that the command changes
@@ -127,6 +131,8 @@ bool ac_proxy_has_capacity(struct ac_proxy *proxy, const struct ac_call *call);
 void ac_proxy_add(struct ac_proxy *proxy, struct ac_call *call);
 /* Tells the proxy that records of its entity have been committed. */
 void ac_proxy_committed(struct ac_proxy *proxy);
+/* Notes that the node or the worker has removed the proxy's state from its memory. */
+void ac_proxy_note_eviction(const struct ac_proxy *proxy);
 /* Releases the assignment, and moves all calls to `dropped`. Nothing has been written for these
  * calls. */
 void ac_proxy_drop(struct ac_proxy *proxy, struct ac_calls *dropped);

@@ -402,7 +402,8 @@ static void result_take_state(struct ac_proxy *proxy, const struct fields *field
 		const uint32_t version = ac_release_snapshot_version(proxy->assignment.type);
 		proxy->replays = false;
 		if (proxy->retirements == ac_release_retirements(proxy->assignment.type)) {
-			ac_snapshot_keep(proxy->entity, fields->at[RESULT_SNAPSHOT].bytes, version);
+			(proxy->caches ? ac_snapshot_keep_for_cache : ac_snapshot_keep)(
+				proxy->entity, fields->at[RESULT_SNAPSHOT].bytes, version);
 		}
 	}
 	if (proxies->sample != NULL && proxy->seq > 0) {
@@ -422,6 +423,9 @@ static void result_take(struct ac_proxy *proxy, struct rt_bytes result)
 				     "cannot be missing");
 	} else if (fields.at[RESULT_MISSING].value != 0) {
 		proxy->replays = proxy->replays || !proxy->begun;
+		if (proxy->begun) {
+			ac_proxy_note_eviction(proxy);
+		}
 		ac_proxy_restart_state(proxy);
 	} else if (proxy->compares && proxy->asked.count > 0) {
 		proxy->begun = true;

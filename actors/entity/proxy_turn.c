@@ -21,6 +21,8 @@
 #define LOAD_EVENTS   256u
 /* Most events per turn of a state check (state_checks.h), since such a turn delays other calls. */
 #define CHECK_EVENTS  128u
+/* An entity that gets more turns than this after a load is warm, and its state is not cached. */
+#define CACHE_TURNS   4u
 
 enum {
 	TURN_KEY = 1,
@@ -65,6 +67,19 @@ static struct pr_buffer *turn_begin(struct ac_proxy *proxy)
 	return text;
 }
 
+/* Returns the sequence number from which the worker is to send the state, or 0 for never. */
+static uint64_t turn_save_at(struct ac_proxy *proxy)
+{
+	const struct ac_entity *entity = proxy->entity;
+	proxy->caches = proxy->cache_turns > 0 &&
+			ac_state_cache_takes(proxy->shard, entity->snapshots.size);
+	if (!proxy->caches) {
+		return ac_snapshot_due_at(entity);
+	}
+	proxy->cache_turns--;
+	return proxy->seq + (proxy->seq == 0 || ac_state_cache_has(proxy->shard, entity->hash));
+}
+
 static void turn_give(struct ac_proxy *proxy, struct pr_buffer *text, uint64_t events)
 {
 	struct ac_host *host = proxy->shard->host;
@@ -78,7 +93,7 @@ static void turn_give(struct ac_proxy *proxy, struct pr_buffer *text, uint64_t e
 	}
 	if (proxy->whole && proxy->entity != NULL &&
 		proxy->entity->aggregate->snapshot_version != 0) {
-		pr_buffer_varint(text, TURN_SAVE_AT, ac_snapshot_due_at(proxy->entity));
+		pr_buffer_varint(text, TURN_SAVE_AT, turn_save_at(proxy));
 	}
 	RT_ASSERT(!text->failed);
 	struct ac_turn *turn = RT_MUST(malloc(sizeof(*turn) + text->size));
@@ -313,7 +328,7 @@ static void history_tell(struct ac_proxy *proxy, uint64_t events, size_t bytes, 
 	struct ac_entity *entity = proxy->entity;
 	if (!proxy->begun) {
 		entity->snapshots.size = (uint32_t)proxy->history->read.load.snapshot.state.size;
-		entity->snapshots.events = 0;
+		entity->snapshots.events = proxy->history->read.cached_events;
 		entity->snapshots.bytes = 0;
 	}
 	entity->snapshots.events += (uint32_t)events;
@@ -321,7 +336,11 @@ static void history_tell(struct ac_proxy *proxy, uint64_t events, size_t bytes, 
 	entity->last_offset = offset > entity->last_offset ? offset : entity->last_offset;
 	if (proxy->whole) {
 		entity->seq = proxy->seq;
-		ac_count(&proxy->shard->host->count.recoveries, 1);
+		const struct ac_host *host = proxy->shard->host;
+		const bool is_cached = proxy->history->read.is_cached;
+		const bool evicts = rt_thread_now_ms(host->thread) < host->proxies.caches_until_ms;
+		proxy->cache_turns = is_cached || evicts ? CACHE_TURNS : 0;
+		ac_entity_count_load(entity, is_cached);
 	}
 }
 
@@ -459,6 +478,22 @@ static void history_page_read(struct ac_read *read)
 	ac_proxy_leave(proxy);
 }
 
+/* Sends the entity's cached state, and returns true. Otherwise sets *out_place. */
+static bool history_send_cached(struct ac_proxy *proxy, struct ac_state_place *out_place)
+{
+	const struct ac_entity *entity = proxy->entity;
+	struct ps_state cached;
+	if (!ac_state_cache_get(
+		    proxy->shard, ac_entity_pid(entity), entity->hash, &cached, out_place) ||
+		!ac_release_takes_snapshot(proxy->assignment.type, cached.snapshot.version)) {
+		return false;
+	}
+	cached.snapshot.state = rt_bytes_dup(cached.snapshot.state);
+	ac_read_take_cached(&proxy->history->read, &cached);
+	history_send(proxy, &proxy->history->read);
+	return true;
+}
+
 void ac_proxy_read(struct ac_proxy *proxy)
 {
 	struct ac_history *history = proxy->history;
@@ -468,21 +503,27 @@ void ac_proxy_read(struct ac_proxy *proxy)
 		history_send(proxy, &history->read);
 		return;
 	}
-	proxy->phase = AC_PROXY_READING;
 	if (history != NULL) {
+		proxy->phase = AC_PROXY_READING;
 		ac_read_from(&history->read, proxy->shard->host, history->read.load.next_seq);
 		return;
 	}
 	history = proxy->history = RT_MUST(malloc(sizeof(*history)));
 	*history = (struct ac_history){.proxy = proxy};
+	const bool restores = !proxy->replays && proxy->from_seq == 0 &&
+			      ac_type_aggregate(proxy->assignment.type)->snapshot_version != 0;
+	struct ac_state_place place = {0};
+	if (restores && proxy->entity != NULL && history_send_cached(proxy, &place)) {
+		return;
+	}
+	proxy->phase = AC_PROXY_READING;
 	ac_read_init(&history->read, proxy->shard, ac_call_pid(call, pid), call->hash);
 	history->read.done = history_page_read;
 	history->read.load.max_bytes = PAGE_BYTES;
 	history->read.load.upto_seq = proxy->upto_seq;
 	history->read.load.from_seq = proxy->from_seq != 0 ? proxy->from_seq : 1;
-	history->read.load.want_snapshot =
-		!proxy->replays && proxy->from_seq == 0 &&
-		ac_type_aggregate(proxy->assignment.type)->snapshot_version != 0;
+	history->read.load.want_snapshot = restores;
+	history->read.cached = place;
 	ac_read_start(&history->read, proxy->shard->host);
 }
 

@@ -269,9 +269,21 @@ static rt_err read_skip_to_newest(struct ac_read *read, struct ps_store *store)
 	return RT_OK;
 }
 
+void ac_read_take_cached(struct ac_read *read, const struct ps_state *state)
+{
+	read->is_cached = read->load.has_snapshot = true;
+	read->load.snapshot = state->snapshot;
+	read->cached_events = state->events;
+}
+
 static void read_work(struct ps_job *job, struct ps_store *store)
 {
 	struct ac_read *read = (struct ac_read *)job;
+	struct ps_state cached;
+	if (ac_state_place_read(&read->cached, read->load.pid, &cached)) {
+		ac_read_take_cached(read, &cached);
+		return;
+	}
 	read->load.err = read_load_patches(read, store);
 	if (read->load.err == RT_OK && read->newest_count != 0) {
 		read->load.err = read_skip_to_newest(read, store);
@@ -365,6 +377,10 @@ static void read_clear(struct ac_read *read)
 		rt_bytes_free(read->tail_records[i]);
 		read->tail_records[i] = (struct rt_bytes){0};
 	}
+	ps_cache_release(read->cached.file);
+	read->cached.file = NULL;
+	read->is_cached = false;
+	read->cached_events = 0;
 	read->tail_from = 0;
 	read->tail_read = 0;
 	if (read->patches != NULL) {

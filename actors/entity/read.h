@@ -41,6 +41,11 @@ struct ac_read {
 	/* the patches that no sweep has applied yet, which the read applies itself; NULL if there
 	 * can be none */
 	struct ac_read_patches *patches;
+	/* A cached state that the first page tries before RocksDB. If `is_cached` is then set, the
+	 * page is only that snapshot, and `cached_events` is as in struct ps_state. */
+	struct ac_state_place cached;
+	bool is_cached;
+	uint32_t cached_events;
 	void (*done)(struct ac_read *read);
 };
 
@@ -48,6 +53,8 @@ struct ac_read {
  * `pid`. */
 void ac_read_init(
 	struct ac_read *read, const struct ac_shard *shard, struct rt_bytes pid, uint64_t hash);
+/* Makes a cached state, which is malloc'd, the read's only page. */
+void ac_read_take_cached(struct ac_read *read, const struct ps_state *state);
 /* Starts reading the page that begins at load.from_seq. `done` then runs on the shard's thread. Any
  * error, including RT_E_FULL, is reported in load.err. */
 void ac_read_start(struct ac_read *read, struct ac_host *host);

@@ -157,6 +157,17 @@ static void recovery_free(struct recovery *recovery)
 	free(recovery);
 }
 
+void ac_entity_count_load(struct ac_entity *entity, bool is_cached)
+{
+	struct ac_host *host = entity->shard->host;
+	ac_count(&host->count.recoveries, 1);
+	ac_count(&host->count.cached_loads, is_cached);
+	if (!is_cached) {
+		/* Any cached state is unusable, and would keep a new one from being written. */
+		ac_state_cache_forget(entity->shard, entity->hash);
+	}
+}
+
 static void page_read(struct ac_read *read)
 {
 	struct recovery *recovery = (struct recovery *)read;
@@ -208,8 +219,9 @@ static void page_read(struct ac_read *read)
 	} else if (read->load.more) {
 		ac_read_from(read, host, read->load.next_seq);
 	} else {
+		entity->snapshots.events += read->cached_events;
+		ac_entity_count_load(entity, read->is_cached);
 		recovery_free(recovery);
-		ac_count(&host->count.recoveries, 1);
 		/* A snapshot speeds up the next load, even if no command follows. */
 		ac_snapshot_if_due(entity);
 		ac_entity_resume(entity);
@@ -235,25 +247,47 @@ static bool restore_known(struct ac_entity *entity)
 	return true;
 }
 
-void ac_entity_load(struct ac_entity *entity, uint64_t last_offset)
+/* Returns true if the shard's cache has made the entity ready. Otherwise sets *out_place. */
+static bool restore_cached(struct ac_entity *entity, struct ac_state_place *out_place)
 {
-	struct ac_host *host = entity->shard->host;
-	struct recovery *recovery = RT_MUST(calloc(1, sizeof(*recovery)));
-	ac_read_init(&recovery->read, entity->shard, ac_entity_pid(entity), entity->hash);
-	recovery->entity = entity;
-	recovery->read.done = page_read;
+	struct ps_state cached;
+	if (!ac_state_cache_get(
+		    entity->shard, ac_entity_pid(entity), entity->hash, &cached, out_place)) {
+		return false;
+	}
+	if (!recovery_restore(entity, &cached.snapshot)) {
+		renew_state(entity);
+		return false;
+	}
+	entity->snapshots.events = cached.events;
+	entity->status = AC_READY;
+	ac_entity_count_load(entity, true);
+	return true;
+}
+
+void ac_entity_load(struct ac_entity *entity, bool is_new)
+{
+	struct ac_state_place place = {0};
 	entity->snapshots.events = 0;
 	entity->snapshots.bytes = 0;
 	size_t *last = ac_memory_account(&entity->memory);
 	ac_state_init(
 		entity->aggregate, ac_entity_pid(entity), ac_entity_id(entity), entity->state);
-	if (restore_known(entity)) {
+	if (is_new && restore_cached(entity, &place)) {
+		ac_memory_account(last);
+		return;
+	}
+	struct recovery *recovery = RT_MUST(calloc(1, sizeof(*recovery)));
+	ac_read_init(&recovery->read, entity->shard, ac_entity_pid(entity), entity->hash);
+	recovery->entity = entity;
+	recovery->read.done = page_read;
+	recovery->read.cached = place;
+	if (place.file == NULL && restore_known(entity)) {
 		recovery->read.load.from_seq = entity->seq + 1;
 		recovery->read.covered = entity->last_offset;
 	} else {
 		recovery->read.load.want_snapshot = entity->aggregate->restore != NULL;
-		recovery->read.load.last_offset = last_offset;
 	}
 	ac_memory_account(last);
-	ac_read_start(&recovery->read, host);
+	ac_read_start(&recovery->read, entity->shard->host);
 }

@@ -217,6 +217,8 @@ static void repeat_read(
 	repeat->lookup.shard = entity->shard->index;
 	repeat->lookup.offset = offset;
 	repeat->lookup.below = below;
+	repeat->lookup.skips_plain = entity->shard->dedupe.complete &&
+				     !ac_filters_have_plain(&entity->shard->dedupe.filters);
 	repeat->lookup.pid = ac_entity_pid(entity);
 	repeat->lookup.id_size = (uint8_t)call->in.command_id.size;
 	memcpy(repeat->lookup.id, call->in.command_id.data, call->in.command_id.size);

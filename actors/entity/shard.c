@@ -108,6 +108,7 @@ void ac_host_passivate_recent(struct ac_host *host)
 		}
 		entity = next;
 	}
+	ac_state_caches_flush(host, true);
 }
 
 void ac_shard_init(struct ac_shard *shard, struct ac_host *host, uint32_t index)
@@ -122,14 +123,7 @@ void ac_shard_init(struct ac_shard *shard, struct ac_host *host, uint32_t index)
 		host->shards[i] = NULL;
 	}
 	host->shards[index] = shard;
-}
-
-static void forget_passivated(struct ac_shard *shard)
-{
-	if (shard->passivated.size > 0) {
-		shard->host->memory -= ac_passivated_bytes(&shard->passivated);
-		ac_passivated_clear(&shard->passivated);
-	}
+	host->shard_count++;
 }
 
 void ac_shard_done(struct ac_shard *shard)
@@ -143,7 +137,7 @@ void ac_shard_done(struct ac_shard *shard)
 	while (!LIST_EMPTY(&shard->leaving)) {
 		ac_entity_free(LIST_FIRST(&shard->leaving));
 	}
-	forget_passivated(shard);
+	ac_state_cache_done(shard);
 	free(shard->table);
 	free(shard->locks);
 	free(shard->pending);
@@ -524,7 +518,6 @@ void ac_shard_drop(struct ac_shard *shard, const char *why, uint64_t kept_upto)
 		ac_calls_add(&dropped, call);
 	}
 	shard->hold = (struct ac_hold){0};
-	forget_passivated(shard);
 	ac_dedupe_cut(&shard->dedupe, shard->committed + 1);
 	/* Release the calls last, so that their callbacks see nothing of the dropped state. */
 	while ((call = ac_calls_take(&unknown)) != NULL) {
@@ -569,6 +562,7 @@ void ac_shard_reset(struct ac_shard *shard)
 	struct ac_calls dropped = {0};
 	ac_offset_wait_drop(shard, &dropped);
 	ac_dedupe_reset(&shard->dedupe);
+	ac_state_cache_close(shard);
 	ac_unindexed_clear(&shard->unindexed);
 	ac_unindexed_clear(&shard->patches);
 	shard->resets++;

@@ -24,7 +24,7 @@
 #include "actors/entity/dedupe.h"
 #include "actors/entity/disk_reserve.h"
 #include "actors/entity/event_versions.h"
-#include "actors/entity/passivated.h"
+#include "actors/entity/state_cache.h"
 #include "actors/entity/unindexed.h"
 #include "actors/module/codec.h"
 #include "persistence/index/indexer.h"
@@ -50,6 +50,8 @@ struct ac_counters {
 	/* The number of entities loaded, and how many of those loads started from a snapshot that
 	 * another node sent (host->known). */
 	_Atomic uint64_t recoveries, taken_over;
+	/* The loads from the caches of states, the states in those caches, and their files' bytes. */
+	_Atomic uint64_t cached_loads, cached_states, cache_bytes;
 	_Atomic uint64_t passivated, snapshots, entities, memory, quarantined;
 };
 
@@ -67,6 +69,9 @@ struct ac_proxies {
 	 * read of a state (`read` is its call). */
 	void (*sample)(void *arg, struct ac_proxy *proxy, const struct ac_call *read);
 	void *sample_arg;
+	/* Until this time, a newly loaded entity is expected to leave memory soon, because others
+	 * have. Its worker is then asked for states for the shard's cache. */
+	uint64_t caches_until_ms;
 	bool given;   /* true if turns were enqueued and wait for ac_sessions_flush */
 	bool closing; /* the node is stopping, so calls no longer wait for a worker */
 };
@@ -118,7 +123,8 @@ struct ac_host {
 	void *owner;
 
 	struct ac_shard **shards; /* indexed by shard number; NULL for shards of other threads */
-	uint32_t shard_cap;
+	uint32_t shard_cap, shard_count;
+	bool loads_states; /* a reader thread is loading or compacting a shard's cache of states */
 
 	/* The round that collects the records of this loop iteration, or NULL. */
 	struct ps_round *round;
@@ -140,6 +146,7 @@ struct ac_host {
 
 	struct ac_proxies proxies;
 	struct ac_counters count;
+	uint8_t state_entry[PS_STATE_ENTRY_BYTES]; /* the buffer of ac_state_cache_get */
 };
 
 enum ac_pending_kind {
@@ -212,9 +219,7 @@ struct ac_shard {
 	struct ac_hold hold;
 	struct ac_locks *locks; /* hash table of locks, by persistence id (lock.h) */
 	uint32_t lock_count;
-	/* cache of the last log offset of each entity that was removed from memory; its size counts
-	 * toward host->memory */
-	struct ac_passivated passivated;
+	struct ac_state_cache states;
 	/* Reads and long polls of single entities that are in progress. */
 	struct ac_waiters waiters;
 	struct ac_offset_waits offset_waits; /* reads that wait for an offset to be committed */

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "actors/entity/entity.h"
+#include "actors/entity/proxy.h"
 #include "actors/module/crash_blame.h"
 #include "actors/module/module_code.h"
 #include "runtime/base/log.h"
@@ -13,8 +14,11 @@
 #define HOT_MAX      256u  /* most snapshots taken before one leadership transfer */
 #define HOT_SCAN_MAX 4096u /* most entities of the thread's LRU list to scan, across its shards */
 
-/* Passivation takes a snapshot once there are snapshot_every / PASSIVATION_SHARE new events. */
+/* Passivation takes a snapshot once there are snapshot_every / PASSIVATION_SHARE new events. If
+ * memory is short, nearly every command passivates an entity, and those writes would cost more than
+ * the command. With a cached state, CACHED_SHARE then applies instead. */
 #define PASSIVATION_SHARE 25u
+#define CACHED_SHARE      5u
 /* Loading an event costs about as much as writing this many bytes of state, because each event is
  * in a different compressed block. */
 #define EVENT_COST_BYTES  4096u
@@ -61,10 +65,32 @@ void ac_snapshot_keep(struct ac_entity *entity, struct rt_bytes state, uint32_t 
 	}
 	rt_bytes_put(copy, state);
 	rt_bytes_free(entity->snapshots.taken.state);
+	entity->snapshots.is_for_cache = false;
 	entity->snapshots.taken = (struct ps_snapshot){.seq = entity->seq,
 		.offset = entity->locked ? AWAITS_RELEASE : entity->last_offset,
 		.version = version,
 		.state = rt_bytes_of(copy, state.size)};
+}
+
+static bool snapshot_pays(const struct ac_entity *entity, uint32_t share)
+{
+	const struct ac_snapshots *snapshots = &entity->snapshots;
+	const uint64_t events = snapshots->events;
+	return events * share >= entity->shard->host->snapshot_every &&
+	       snapshots->bytes + events * EVENT_COST_BYTES >= snapshots->size;
+}
+
+void ac_snapshot_keep_for_cache(struct ac_entity *entity, struct rt_bytes state, uint32_t version)
+{
+	const struct ac_snapshots before = entity->snapshots;
+	const bool stores = snapshot_pays(entity, CACHED_SHARE) ||
+			    (before.taken.state.data != NULL && !before.is_for_cache);
+	ac_snapshot_keep(entity, state, version);
+	if (!stores) {
+		entity->snapshots.is_for_cache = true;
+		entity->snapshots.events = before.events;
+		entity->snapshots.bytes = before.bytes;
+	}
 }
 
 void ac_snapshot_unlock(struct ac_entity *entity, uint64_t seq, uint64_t offset)
@@ -95,7 +121,8 @@ static void snapshot_take(struct ac_entity *entity)
 uint64_t ac_snapshot_due_at(const struct ac_entity *entity)
 {
 	const struct ac_snapshots *snapshots = &entity->snapshots;
-	if (snapshots->bytes < snapshots->size || snapshots->taken.state.data != NULL) {
+	if (snapshots->bytes < snapshots->size ||
+		(snapshots->taken.state.data != NULL && !snapshots->is_for_cache)) {
 		return 0;
 	}
 	return entity->seq - snapshots->events + entity->shard->host->snapshot_every;
@@ -109,34 +136,64 @@ void ac_snapshot_if_due(struct ac_entity *entity)
 	}
 }
 
-void ac_snapshot_store(struct ac_entity *entity)
+static void snapshot_stage(struct ac_entity *entity, const struct ps_snapshot *snapshot)
 {
 	struct ac_shard *shard = entity->shard;
 	struct ac_host *host = shard->host;
-	struct ps_snapshot *snapshot = &entity->snapshots.taken;
-	if (snapshot->state.data == NULL || snapshot->offset > shard->committed) {
-		return;
-	}
 	ps_stage_snapshot(host->stage, shard->index, ac_entity_pid(entity), snapshot);
 	if (host->snapshot != NULL) {
 		host->snapshot(host, shard, ac_entity_pid(entity), snapshot);
 	}
 	ac_count(&host->count.snapshots, 1);
+}
+
+static void snapshot_cache(struct ac_entity *entity, const struct ps_snapshot *snapshot)
+{
+	ac_state_cache_put(entity->shard, ac_entity_pid(entity), entity->hash,
+		&(struct ps_state){*snapshot, entity->snapshots.events});
+}
+
+void ac_snapshot_store(struct ac_entity *entity)
+{
+	struct ps_snapshot *snapshot = &entity->snapshots.taken;
+	if (snapshot->state.data == NULL || snapshot->offset > entity->shard->committed) {
+		return;
+	}
+	if (!entity->snapshots.is_for_cache) {
+		snapshot_stage(entity, snapshot);
+	}
+	/* A worker's state is cached now, because the node does not have it at the passivation. */
+	if (entity->proxy != NULL && entity->proxy->caches && snapshot->seq == entity->seq) {
+		snapshot_cache(entity, snapshot);
+	}
 	rt_bytes_free(snapshot->state);
 	*snapshot = (struct ps_snapshot){0};
 }
 
 void ac_snapshot_at_passivation(struct ac_entity *entity)
 {
-	const struct ac_host *host = entity->shard->host;
-	const struct ac_snapshots *snapshots = &entity->snapshots;
-	const uint64_t events = snapshots->events;
-	if (entity->aggregate->save != NULL && !entity->reload && !host->read_only &&
-		!host->failed && events * PASSIVATION_SHARE >= host->snapshot_every &&
-		snapshots->bytes + events * EVENT_COST_BYTES >= snapshots->size) {
-		snapshot_take(entity);
+	const struct ac_shard *shard = entity->shard;
+	const struct ac_host *host = shard->host;
+	if (entity->aggregate->save == NULL || entity->reload || entity->seq == 0 ||
+		entity->deleted_ms != 0 || host->read_only || host->failed ||
+		ac_state_cache_has(shard, entity->hash)) {
+		return;
+	}
+	if ((!ac_state_cache_takes(shard, entity->snapshots.size) &&
+		    !snapshot_pays(entity, PASSIVATION_SHARE)) ||
+		!ac_snapshot_encode(entity)) {
+		return;
+	}
+	const struct troupe_out *out = &host->codec.scratch;
+	const struct ps_snapshot snapshot = {entity->seq, entity->last_offset,
+		ac_type_snapshot_version(entity->type), ac_out_piece(out, &out->reply)};
+	const bool relies_on_cache =
+		host->memory > host->memory_max && ac_state_cache_takes(shard, snapshot.state.size);
+	if (snapshot_pays(entity, relies_on_cache ? CACHED_SHARE : PASSIVATION_SHARE)) {
+		ac_snapshot_keep(entity, snapshot.state, snapshot.version);
 		ac_snapshot_store(entity);
 	}
+	snapshot_cache(entity, &snapshot);
 }
 
 void ac_shard_snapshot_hot(struct ac_shard *shard)

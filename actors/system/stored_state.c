@@ -88,7 +88,7 @@ const struct ac_stored_kind ac_stored_kinds[] = {
 	KIND(FILE, "diverged*", DROPS, KEEPS, NOTHING),
 	KIND(FILE, "stranded*", DROPS, KEEPS, NOTHING),
 	KIND(FILE, "started*", DROPS, KEEPS, NOTHING), KIND(FILE, "crashes", DROPS, KEEPS, NOTHING),
-	KIND(FILE, "local.sock", DROPS, KEEPS, NOTHING), KIND(FILE, "tmp", DROPS, KEEPS, NOTHING),
+	KIND(FILE, "local.sock", DROPS, KEEPS, NOTHING), KIND(FILE, "tmp", DROPS, FOLLOWS, CHANGES),
 	KIND(FILE, "outvoted*", DROPS, KEEPS, NOTHING), KIND(FILE, "scrub*", DROPS, KEEPS, NOTHING),
 	KIND(FILE, "loads", DROPS, KEEPS, NOTHING), {0}};
 

@@ -247,14 +247,15 @@ static bool in_window(
 	return offset >= first && offset <= watermark && offset + PS_DEDUPE_WINDOW > watermark;
 }
 
-rt_err ps_store_dedupe_scan(struct ps_store *store, uint32_t shard, ps_visit_id_fn *visit,
-	void *arg, struct rt_errinfo *info)
+rt_err ps_store_dedupe_scan(struct ps_store *store, uint32_t shard, uint64_t after,
+	ps_visit_id_fn *visit, void *arg, struct rt_errinfo *info)
 {
 	const uint64_t watermark = ps_store_index_watermark(store, shard);
 	const uint64_t expired = watermark > PS_DEDUPE_WINDOW ? watermark - PS_DEDUPE_WINDOW : 0;
 	const uint64_t trimmed = ps_store_first_offset(store, shard) - 1;
 	struct ps_id_scan scan = {
 		shard, expired > trimmed ? expired : trimmed, watermark, visit, arg};
+	scan.after = after > scan.after ? after : scan.after;
 	RT_TRY(ps_id_list_scan(store, &scan, info));
 	if (scan.after >= watermark) {
 		return RT_OK;
@@ -344,8 +345,9 @@ rt_err ps_dedupe_find(struct ps_store *store, const struct ps_id *id, struct ps_
 {
 	uint64_t entity = rt_hash(id->pid.data, id->pid.size);
 	rt_err err = find_row(store, id, ps_dedupe_hash(entity, id->bytes), out, info);
-	return err != RT_E_NOTFOUND ? err
-				    : find_row(store, id, ps_dedupe_hash(0, id->bytes), out, info);
+	return err != RT_E_NOTFOUND || id->skips_plain
+		       ? err
+		       : find_row(store, id, ps_dedupe_hash(0, id->bytes), out, info);
 }
 
 /* ---- tags ---- */

@@ -5,9 +5,8 @@
 
 #include "proto/wire.h"
 
-#define HASH_BYTES      6u
-#define VARINT_MAX      10u
-#define READAHEAD_BYTES (1024u * 1024u)
+#define HASH_BYTES 6u
+#define VARINT_MAX 10u
 
 struct rt_bytes ps_id_list_encode(
 	uint64_t after, const struct ps_staged *const *records, size_t count)
@@ -57,9 +56,10 @@ rt_err ps_id_list_scan(struct ps_store *store, struct ps_id_scan *scan, struct r
 	uint8_t low[PS_KEY_ID_LIST];
 	uint8_t high[PS_KEY_ID_LIST];
 	struct ps_iter iter;
+	/* No fixed readahead: it would apply to each table file, of which the lists are a sliver. */
 	ps_iter_init(&iter, store, PS_DEDUPE,
 		&(struct ps_range){ps_key_id_list(low, scan->shard, scan->after + 1),
-			ps_key_id_list(high, scan->shard, UINT64_MAX), true, READAHEAD_BYTES});
+			ps_key_id_list(high, scan->shard, UINT64_MAX), true, 0});
 	ps_iter_rewind(&iter);
 	while (ps_iter_valid(&iter) && ps_iter_key(&iter).size == PS_KEY_ID_LIST &&
 		id_list_visit(scan, ps_get_u64(ps_iter_key(&iter).data + PS_KEY_DEDUPE),

@@ -1,6 +1,7 @@
 /* log_rows.c - finds the end of a log in RocksDB, and deletes its rows. */
 #include "persistence/log/log_rows.h"
 
+#include "persistence/cache/file.h"
 #include "persistence/repair/repair_files.h"
 #include "persistence/sweep/sweep_rows.h"
 
@@ -60,6 +61,7 @@ rt_err ps_rows_erase_all(struct ps_store *store, uint32_t shard, struct rt_errin
 	store->shards[shard].chunk_end = 0;
 	store->shards[shard].unsaved = 0;
 	ps_sweep_state_reset(&store->shards[shard].sweep);
+	RT_TRY(ps_cache_drop(store, shard, info));
 	for (size_t i = 0; i < sizeof(derived) / sizeof(derived[0]); i++) {
 		RT_TRY(ps_iter_delete_range(store, derived[i], rt_bytes_of(low, sizeof(low)),
 			ps_key_shard_end(high, shard), info));

@@ -199,8 +199,7 @@ void ps_load_run(struct ps_load *load, struct ps_store *store)
 		.next_seq = load->from_seq,
 		.max_bytes = load->max_bytes == 0 ? LOAD_BYTES : load->max_bytes,
 		.applied = ps_sweep_status_of(store, load->shard).applied};
-	if (load->err == RT_OK &&
-		!(load->has_snapshot && load->snapshot.offset == load->last_offset)) {
+	if (load->err == RT_OK) {
 		load->err = load_records(&loading);
 	}
 	load_page_finish(&loading.page);
@@ -239,7 +238,8 @@ void ps_lookup_run(struct ps_lookup *lookup, struct ps_store *store)
 			store, lookup->shard, lookup->offset, &found.record, &lookup->info);
 	} else {
 		struct ps_id id = {lookup->shard, lookup->pid,
-			rt_bytes_of(lookup->id, lookup->id_size), lookup->below};
+			rt_bytes_of(lookup->id, lookup->id_size), lookup->below,
+			lookup->skips_plain};
 		lookup->err = ps_dedupe_find(store, &id, &found, &lookup->info);
 	}
 	if (lookup->err == RT_OK) {

@@ -62,9 +62,6 @@ struct ps_load {
 	uint64_t from_seq;
 	uint64_t upto_seq; /* the last event to load; UINT64_MAX for all */
 	bool want_snapshot;
-	/* The offset of the entity's last record if the caller knows it, or 0. If the snapshot has
-	 * this offset, no records are read. */
-	uint64_t last_offset;
 	size_t max_bytes; /* approximate page size; 0 means 1 MiB */
 	/* The remaining fields are the results, which ps_load_clear frees. */
 	rt_err err;
@@ -96,6 +93,7 @@ struct ps_lookup {
 	uint64_t offset;
 	/* Input: find the newest matching record below this offset; 0 for no limit. */
 	uint64_t below;
+	bool skips_plain; /* input: as in struct ps_id */
 	rt_err err;
 	struct rt_errinfo info;
 	bool found;

@@ -10,6 +10,7 @@
 
 #include <stdio.h>
 
+#include "persistence/cache/file.h"
 #include "persistence/index/chunk.h"
 #include "persistence/index/timer_key.h"
 #include "persistence/log/merge.h"
@@ -373,6 +374,9 @@ static rt_err window_flush_derived(struct ps_sweep_window *window)
 	struct ps_sweep_run *run = window->run;
 	RT_TRY(window_trim_entities(window));
 	RT_TRY(window_write_batch(window));
+	if ((window->residue & PS_RESIDUE_EVENTS) != 0) {
+		RT_TRY(ps_cache_drop(run->store, run->shard, &run->info));
+	}
 	RT_TRY(sweep_lock(run));
 	run->store->shards[run->shard].sweep.residue |= window->residue;
 	RT_TRY(sweep_unlock(run, ps_sweep_rows_save(run->store, run->shard, &run->info)));

@@ -207,7 +207,8 @@ rt_err sh_node_open_store(struct sh_node *node, struct rt_errinfo *info)
 		.shard_count = o->shard_count,
 		.free_space_low_bytes = o->reserve_bytes,
 		.journal_bytes = o->journal_bytes,
-		.leave_tail = true};
+		.leave_tail = true,
+		.keeps_caches = true};
 	rt_err err = open_or_renew(node, &store, info);
 	bool absent = err == RT_E_NOTFOUND && o->create;
 	if (err == RT_OK && sh_node_has_file(o->dir, SH_STRANDED)) {

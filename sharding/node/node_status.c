@@ -123,6 +123,9 @@ static void add_thread(struct pr_buffer *text, struct sh_region *region,
 	pr_json_uint(text, PR_FIELD(events), c->events);
 	pr_json_uint(text, PR_FIELD(recoveries), c->recoveries);
 	pr_json_uint(text, PR_FIELD(takenOver), c->taken_over);
+	pr_json_uint(text, PR_FIELD(cachedLoads), c->cached_loads);
+	pr_json_uint(text, PR_FIELD(cachedStates), c->cached_states);
+	pr_json_uint(text, PR_FIELD(stateCacheBytes), c->cache_bytes);
 	pr_json_uint(text, PR_FIELD(passivated), c->passivated);
 	pr_json_uint(text, PR_FIELD(snapshots), c->snapshots);
 	pr_json_uint(text, PR_FIELD(idLookups), c->id_lookups);

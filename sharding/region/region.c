@@ -82,7 +82,8 @@ static void region_end_turn(struct rt_thread *thread, void *arg)
 /* The minimum number of Raft terms that a restarted node skips (sh_raft_settings.leap), so that on
  * an old copy of its data it reuses no forgotten term. It is more terms than an election uses
  * up. */
-#define LEAP_MIN 16u
+#define LEAP_MIN       16u
+#define WARMUP_WAIT_MS 400u /* how long a start waits for the filters of command ids */
 
 static rt_err region_open_group(struct sh_region *region, uint32_t shard, struct rt_errinfo *info)
 {
@@ -234,8 +235,8 @@ static void region_started_one(struct sh_region *region)
 	if (--region->starting == 0) {
 		region_goes_on(region, SH_RUNNING);
 		/* Load the command ids of the groups that began to serve during startup. */
+		region->warmup.start_by_ms = sh_region_now_ms(region) + WARMUP_WAIT_MS;
 		sh_warmup_next(region);
-		region->started(region->started_arg);
 	}
 }
 
@@ -306,7 +307,8 @@ void sh_region_drop(struct sh_region *region, const char *why)
 		ac_runs_stop(region->options.runs);
 	}
 	sh_calls_end(region, why);
-	if (region->starting > 0) {
+	if (region->starting > 0 || region->warmup.start_by_ms != 0) {
+		region->warmup.start_by_ms = 0;
 		region->starting = 0;
 		region->started(region->started_arg);
 	}

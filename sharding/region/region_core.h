@@ -211,6 +211,9 @@ struct sh_serve {
 	uint32_t dedupe_epoch; /* incremented whenever the stored command ids must be reloaded */
 	/* the value of dedupe_epoch when `catchup` began to read records for the indexer */
 	uint32_t catch_epoch;
+	/* The offset up to which the filters of command ids are saved, and that file's epoch. */
+	uint64_t filters_upto;
+	uint32_t filters_epoch;
 	/* Why this node cannot decode all of the log, which a newer node wrote; empty if it can.
 	 * While it is set, the node keeps its copy, does not serve the shard, and gives leadership
 	 * away. */
@@ -285,14 +288,18 @@ struct sh_message sh_time_stamp_vote(const struct sh_message *vote);
 void sh_time_read_vote(struct sh_region *region, const struct sh_message *vote);
 void sh_time_tick(struct sh_region *region); /* called once a second */
 
-/* ---- dedupe_warmup.c: loads stored command ids, one shard at a time ---- */
+/* ---- dedupe_warmup.c: saves and fills the filters of command ids ---- */
 struct sh_warmup {
 	uint32_t next; /* index of the next group to load */
-	bool busy;
+	uint32_t jobs; /* number of groups that are being loaded */
+	uint64_t
+		start_by_ms; /* if not 0, the region's start waits for the filters until this time */
+	bool saves;          /* a group's filters are being written */
 	/* peers have been told that this node is still loading command ids (sh_serve_set_behind) */
 	bool told;
 };
 void sh_warmup_next(struct sh_region *region);
+void sh_warmup_tick(struct sh_region *region); /* saves one group's filters, if that is due */
 static inline void sh_warmup_restart(struct sh_warmup *warmup)
 {
 	warmup->next = 0;

@@ -108,6 +108,7 @@ static void serve_catch_up(struct sh_group *group)
 		return; /* The node is stopping. */
 	}
 	group->shard.dedupe.complete = false;
+	ac_state_cache_close(&group->shard);
 	serve->catch_epoch = ++serve->dedupe_epoch;
 	serve->catching = true;
 	sh_serve_set_behind(group);
@@ -174,6 +175,7 @@ static void serve_stage(struct sh_group *group)
 			sh_tails_clear(region->options.tails, group->shard.index);
 		}
 		ps_stage_record(region->host.stage, group->shard.index, ++serve->staged, &record);
+		ac_state_cache_note(&group->shard, serve->staged, &record);
 		if (!group->shard.leading && record.kind == PS_KIND_COMMAND) {
 			ac_shard_follow_record(&group->shard, serve->staged, &record);
 		} else if (record.kind == PS_KIND_PATCH) {
@@ -207,6 +209,17 @@ void sh_serve_cannot_read(struct sh_group *group, const char *why)
 }
 
 /* ---- starting and stopping to serve ---- */
+/* A follower opens its cache of states too, and keeps it current for when it leads again. It first
+ * catches up, because a cache file that is ahead of the committed log is discarded. */
+static void serve_open_state_cache(struct sh_group *group)
+{
+	const struct sh_serve *serve = &group->serve;
+	if (!sh_region_is_meta(group->region, group->shard.index) && !serve->catching &&
+		serve->committed > 0 && serve_sweeps(group).is_current) {
+		ac_state_cache_open(&group->shard, serve->staged);
+	}
+}
+
 static void serve_begin(struct sh_group *group)
 {
 	struct sh_region *region = group->region;
@@ -231,6 +244,7 @@ static void serve_begin(struct sh_group *group)
 	if (group->consumers != NULL && region->life < SH_CLOSING) {
 		ac_consumers_lead(group->consumers);
 	}
+	serve_open_state_cache(group);
 	sh_calls_wake(group);
 	sh_region_led(group);
 	if (!group->shard.dedupe.complete) {
@@ -432,6 +446,7 @@ void sh_serve_tick(struct sh_region *region)
 		ps_sweep_set_current(region->host.store, group->shard.index,
 			sh_raft_is_current(
 				sh_replica_raft(group->replica), group->serve.committed));
+		serve_open_state_cache(group);
 		if (applied != group->serve.swept) {
 			group->serve.swept = applied;
 			sh_serve_set_behind(group);

@@ -12,6 +12,7 @@ static void upkeep_slow(struct rt_thread *thread, struct rt_timer *timer)
 	struct sh_region *region = RT_CONTAINER(timer, struct sh_region, upkeep.slow);
 	sh_space_tick(region);
 	ac_host_trim_idle(&region->host, rt_thread_now_ms(thread));
+	ac_state_caches_flush(&region->host, false);
 	sh_snapshots_tick(region);
 	sh_time_tick(region);
 	atomic_store_explicit(
@@ -46,6 +47,7 @@ static void upkeep_run(struct rt_thread *thread, struct rt_timer *timer)
 	sh_disk_tick(region, now_ms);
 	sh_secret_tick(region);
 	sh_serve_tick(region);
+	sh_warmup_tick(region);
 	sh_reset_tick(region, now_ms);
 	sh_reconcile(region, now_ms);
 	sh_report_tick(region, now_ms);

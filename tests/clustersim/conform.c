@@ -503,7 +503,7 @@ static void do_read(struct run *run)
 		uint64_t from = 1 + below(run, (uint32_t)last_of(log) + 2);
 		rt_err err =
 			ps_store_read(store, shard, from, from + below(run, 100), see, &seen, NULL);
-		rt_err scanned = ps_store_dedupe_scan(store, shard, see_id, &ids, NULL);
+		rt_err scanned = ps_store_dedupe_scan(store, shard, 0, see_id, &ids, NULL);
 		struct rt_bytes one = {0};
 		rt_err got = ps_store_get(store, shard, from, &one, NULL);
 		fprintf(run->out,

@@ -14,7 +14,7 @@
 
 /* Ample for the command ids of a seed. Clearing filters of the usual 1 MiB at every start of a node
  * would take an eighth of the run. */
-#define FILTER_BYTES (32u * 1024u)
+#define FILTER_BYTES 1024u /* so small that the filters are saved after 64 records */
 
 static uint32_t minutes;
 static bool nights, sweeps, together, runs, disasters;

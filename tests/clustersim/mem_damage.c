@@ -138,6 +138,7 @@ bool mem_damage_open(struct mem_disk *disk)
 		if (damages->items[i].is_dropped) {
 			rebuilds = rebuilds || damages->items[i].family != PS_SNAPSHOTS;
 			mem_snapshots_done(&disk->image.snapshots);
+			mem_caches_erase(disk);
 			mem_disk_repair(disk, &damages->items[i]);
 		}
 	}

@@ -68,6 +68,7 @@ void mem_disk_erase(struct mem_disk *disk)
 	mem_snapshots_done(&disk->image.snapshots);
 	disk->image = (struct mem_image){0};
 	disk->damages.count = 0;
+	mem_caches_erase(disk);
 	disk->exists = false;
 	disk->log_count = disk->shard_count = 0;
 }
@@ -399,6 +400,9 @@ rt_err ps_store_open(
 		return rt_errinfo_set(
 			info, RT_E_INVAL, "%s has %u shards", options->dir, disk->shard_count);
 	}
+	if (!options->keeps_caches) {
+		mem_caches_erase(disk);
+	}
 	struct mem_store *store = store_new(disk);
 	for (uint32_t i = 0; i < disk->log_count && !options->leave_tail; i++) {
 		mem_watermark(store, i, store->base.shards[i].last);
@@ -433,6 +437,9 @@ void ps_store_close(struct ps_store *base)
 		save(store);
 	}
 	RT_ASSERT(store->news == 0 && store->reads == 0);
+	if (store->crashed) {
+		mem_caches_crash(disk);
+	}
 	for (uint32_t i = 0; i < disk->log_count; i++) {
 		mem_timers_done(&store->timers[i]);
 		mem_log_done(&store->logs[i]);

@@ -148,6 +148,8 @@ struct mem_disk {
 	uint64_t stalled_until;
 	struct mem_damages damages;
 	struct mem_image image;
+	/* Not part of the image, so a swapped image meets the caches of another log. */
+	struct ps_cache_file *caches;
 	struct mem_store *store; /* open */
 };
 
@@ -193,6 +195,10 @@ void mem_ops_done(struct mem_ops *ops);
 /* Into the image, rounds below `rounds` only. */
 void mem_image_apply(struct mem_disk *disk, struct mem_ops *ops, uint32_t rounds);
 
+/* mem_cache.c */
+void mem_caches_drop(struct mem_store *store, uint32_t shard);
+void mem_caches_erase(struct mem_disk *disk);
+void mem_caches_crash(struct mem_disk *disk);
 /* mem_damage.c */
 /* Returns the error with which a read of that row fails. Only a log's rows have offsets. */
 rt_err mem_read(struct ps_store *base, enum ps_family family, uint32_t shard, uint64_t offset,

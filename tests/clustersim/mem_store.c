@@ -257,8 +257,8 @@ rt_err ps_dedupe_find(struct ps_store *store, const struct ps_id *id, struct ps_
 			      : RT_E_NOTFOUND;
 }
 
-rt_err ps_store_dedupe_scan(struct ps_store *store, uint32_t shard, ps_visit_id_fn *visit,
-	void *arg, struct rt_errinfo *info)
+rt_err ps_store_dedupe_scan(struct ps_store *store, uint32_t shard, uint64_t after,
+	ps_visit_id_fn *visit, void *arg, struct rt_errinfo *info)
 {
 	RT_TRY(mem_read(store, PS_DEDUPE, shard, 0, info));
 	bool go = true;
@@ -266,7 +266,7 @@ rt_err ps_store_dedupe_scan(struct ps_store *store, uint32_t shard, ps_visit_id_
 	for (uint64_t at = shard_of(store, shard)->first;
 		go && (record = indexed(store, shard, at)) != NULL; at++) {
 		if (record->head.kind == PS_KIND_COMMAND && record->head.command_id.size > 0 &&
-			in_window(store, shard, at)) {
+			at > after && in_window(store, shard, at)) {
 			go = visit(arg, record->id_hash, at);
 		}
 	}

@@ -148,6 +148,7 @@ static void sweeper_forget_events(const struct ps_sweep_run *run, const struct p
 {
 	struct mem_store *store = mem_store_of(run->store);
 	const struct mem_log *log = &store->logs[run->shard];
+	mem_caches_drop(store, run->shard);
 	for (uint64_t offset = log->first; offset <= edit->offset; offset++) {
 		struct mem_record *record = mem_log_at(log, offset);
 		record->unindexed =

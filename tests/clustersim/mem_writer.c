@@ -279,6 +279,7 @@ static void show_row(struct mem_store *store, const struct mem_op *op)
 		mem_log_wipe(log, op->offset);
 		mem_damage_wipe(store->disk, op->shard);
 		mem_snapshots_wipe(&store->snapshots, op->shard);
+		mem_caches_drop(store, op->shard);
 		at->first = op->offset;
 		at->durable = op->offset - 1;
 		at->wipes++;

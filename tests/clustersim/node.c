@@ -390,7 +390,8 @@ static void open_parts(struct cs_node *node)
 	struct ps_store_options store = {.dir = node->name,
 		.create = true,
 		.shard_count = cs->shape.shards,
-		.leave_tail = true};
+		.leave_tail = true,
+		.keeps_caches = true};
 	node->world = (struct rt_sim_world){now_ns, node, &cs->random};
 	node->sim = rt_sim_join(&system, &node->world);
 	rt_err err = ps_store_open(&store, &node->store, &info);

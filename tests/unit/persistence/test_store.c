@@ -268,7 +268,7 @@ static void known_ids_can_be_scanned(void **state)
 		struct rt_bytes pid = world_pid(name, (uint32_t)i % 8);
 		hashes += ps_dedupe_hash(rt_hash(pid.data, pid.size), rt_bytes_str(id));
 	}
-	assert_err(ps_store_dedupe_scan(world->store, 1, visit_id, sum, NULL), RT_OK);
+	assert_err(ps_store_dedupe_scan(world->store, 1, 0, visit_id, sum, NULL), RT_OK);
 	assert_int_equal(sum[0], 300);
 	assert_int_equal(sum[1], 300 * 301 / 2);
 	assert_int_equal(sum[2], hashes);
@@ -294,7 +294,7 @@ static void fill_three_chunks(struct world *world, uint64_t sum[3])
 		world_fill(world, 100);
 		reopen(world);
 	}
-	assert_err(ps_store_dedupe_scan(world->store, 1, visit_id, sum, NULL), RT_OK);
+	assert_err(ps_store_dedupe_scan(world->store, 1, 0, visit_id, sum, NULL), RT_OK);
 	assert_int_equal(sum[0], 300);
 }
 
@@ -305,7 +305,7 @@ static void a_scan_of_ids_needs_only_their_lists(void **state)
 	uint8_t low[PS_KEY_DEDUPE], high[PS_KEY_ID_LIST];
 	fill_three_chunks(world, before);
 	delete_id_rows(world->store, ps_key_dedupe(low, 1, 0, 0), ps_key_id_list(high, 1, 0));
-	assert_err(ps_store_dedupe_scan(world->store, 1, visit_id, after, NULL), RT_OK);
+	assert_err(ps_store_dedupe_scan(world->store, 1, 0, visit_id, after, NULL), RT_OK);
 	assert_memory_equal(after, before, sizeof(before));
 }
 
@@ -319,7 +319,7 @@ static void a_gap_in_the_lists_loses_and_repeats_no_id(void **state)
 	for (size_t i = 0; i < 3; i++) {
 		uint64_t after[3] = {0};
 		delete_id_lists(world->store, gaps[i], gaps[i] + 1);
-		assert_err(ps_store_dedupe_scan(world->store, 1, visit_id, after, NULL), RT_OK);
+		assert_err(ps_store_dedupe_scan(world->store, 1, 0, visit_id, after, NULL), RT_OK);
 		assert_memory_equal(after, before, sizeof(before));
 	}
 }
@@ -357,7 +357,7 @@ static void rows_of_earlier_versions_are_found(void **state)
 	assert_err(world_find_id(store, 1, "s1-o123", &offset), RT_OK);
 	assert_int_equal(offset, 123);
 	uint64_t plain = 0; /* the filter has to be told of them */
-	assert_err(ps_store_dedupe_scan(store, 1, count_plain, &plain, NULL), RT_OK);
+	assert_err(ps_store_dedupe_scan(store, 1, 0, count_plain, &plain, NULL), RT_OK);
 	assert_int_equal(plain, 1);
 }
 
@@ -391,7 +391,7 @@ static void an_id_older_than_the_window_is_forgotten(void **state)
 	assert_err(world_find_id(world->store, 0, "s0-o1", &offset), RT_E_NOTFOUND);
 	assert_err(world_find_id(world->store, 0, "s0-o2", &offset), RT_OK);
 	uint64_t sum[3] = {0};
-	assert_err(ps_store_dedupe_scan(world->store, 0, visit_id, sum, NULL), RT_OK);
+	assert_err(ps_store_dedupe_scan(world->store, 0, 0, visit_id, sum, NULL), RT_OK);
 	assert_int_equal(sum[0], 1);
 	/* Its row goes when a compaction meets it. */
 	uint64_t keys = 0;

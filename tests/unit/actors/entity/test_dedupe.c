@@ -149,11 +149,11 @@ static void ids_of_earlier_versions_are_looked_for_on_disk(void **state)
 {
 	(void)state;
 	struct ac_dedupe dedupe;
-	struct ac_filter read = {0};
+	struct ac_filters read = {.window = 1000};
 	uint64_t offset;
 	ac_dedupe_init(&dedupe, 1000);
-	ac_filter_add(&read, ps_dedupe_hash(0, rt_bytes_str("old")));
-	ac_filter_merge(&dedupe.filter[1], &read);
+	ac_filters_add(&read, ps_dedupe_hash(0, rt_bytes_str("old")), 1);
+	ac_filters_merge(&dedupe.filters, &read);
 	dedupe.complete = true;
 	struct ac_key old = ac_key_of(7, rt_bytes_str("old"));
 	struct ac_key new = ac_key_of(7, rt_bytes_str("new"));

@@ -695,7 +695,6 @@ static void a_snapshot_counts_as_current_only_while_it_is(void **state)
 {
 	(void)state;
 	passivate_a();
-	assert_int_equal(ac_passivated_get(&bed.shard.passivated, rt_hash("account|a", 9)), 2);
 	assert_int_equal(run(COMMAND, "a", "Deposit", "{\"amount\":1}", NULL), 0);
 	passivate_a();
 	open_other("b");
