@@ -43,7 +43,8 @@ static inline bool take_varint(const uint8_t **at, const uint8_t *end, uint64_t 
 	return take_varint_slowly(at, end, out);
 }
 
-static inline bool record_take_field(const uint8_t **at, const uint8_t *end, struct field *out)
+__attribute__((always_inline)) static inline bool record_take_field(
+	const uint8_t **at, const uint8_t *end, struct field *out)
 {
 	uint64_t tag;
 	out->start = *at;
@@ -166,9 +167,20 @@ static bool record_rare_field(struct ps_record *record, const struct field *f)
 	}
 }
 
-static bool record_field(struct ps_record *record, const struct field *f, const uint8_t *end)
+static bool record_take_event(struct ps_record *record, const struct field *f)
 {
 	struct ps_event event;
+	if (f->wire != PR_WIRE_BYTES || ++record->event_count > PS_EVENTS_MAX ||
+		!parse_event(f->bytes, &event)) {
+		return false;
+	}
+	record->is_untagged =
+		event.tags.size == 0 && (record->is_untagged || record->event_count == 1);
+	return true;
+}
+
+static bool record_field(struct ps_record *record, const struct field *f, const uint8_t *end)
+{
 	switch (f->number) {
 	case PS_FIELD_TERM:
 		record->term = f->number_value;
@@ -190,8 +202,7 @@ static bool record_field(struct ps_record *record, const struct field *f, const 
 		return f->wire == PR_WIRE_BYTES && f->bytes.size <= PS_COMMAND_ID_MAX;
 	case PS_FIELD_EVENT:
 		record_extend(&record->events, f, end);
-		return f->wire == PR_WIRE_BYTES && ++record->event_count <= PS_EVENTS_MAX &&
-		       parse_event(f->bytes, &event);
+		return record_take_event(record, f);
 	case PS_FIELD_ANSWER:
 		record->answer = f->bytes;
 		return f->wire == PR_WIRE_BYTES;

@@ -49,7 +49,7 @@ static size_t tags_size(const struct ps_record *record)
 	size_t size = 0;
 	struct rt_bytes events = record->events;
 	struct ps_event event;
-	while (ps_record_next_event(&events, &event)) {
+	while (!record->is_untagged && ps_record_next_event(&events, &event)) {
 		struct rt_bytes tag;
 		while (ps_record_next_tag(&event.tags, &tag)) {
 			size += 1 + tag.size;
@@ -116,7 +116,7 @@ void ps_staged_put(
 	uint8_t *end = rt_bytes_put(at->bytes, record->pid);
 	struct rt_bytes events = record->events;
 	struct ps_event event;
-	while (ps_record_next_event(&events, &event)) {
+	while (!record->is_untagged && ps_record_next_event(&events, &event)) {
 		struct rt_bytes tag;
 		while (ps_record_next_tag(&event.tags, &tag)) {
 			*end++ = (uint8_t)tag.size;
@@ -350,6 +350,41 @@ static rt_err write_index(struct ps_chunk *chunk, const struct ps_staged **items
 	return RT_OK;
 }
 
+static int by_pid(const void *left, const void *right)
+{
+	const struct ps_staged *a = ((const struct chunk_item *)left)->staged;
+	const struct ps_staged *b = ((const struct chunk_item *)right)->staged;
+	return rt_bytes_compare(
+		rt_bytes_of(a->bytes, a->pid_size), rt_bytes_of(b->bytes, b->pid_size));
+}
+
+/* Writes the entities in the order of their keys. Neighbours in the memtable's skip list share most
+ * of their search path, which is then in the CPU's cache. */
+static rt_err write_shard_index(struct ps_chunk *chunk, uint32_t shard, struct rt_errinfo *info)
+{
+	size_t count, entities = 0;
+	const struct ps_staged **items = sort_shard(chunk, shard, false, &count);
+	if (count < 2) {
+		return write_index(chunk, items, count, info);
+	}
+	struct chunk_item *firsts =
+		chunk->by_entity.keyed; /* `key` is a position in `items` here */
+	for (size_t i = 0; i < count; i++) {
+		if (i == 0 || items[i]->entity != items[i - 1]->entity) {
+			firsts[entities++] = (struct chunk_item){i, items[i]};
+		}
+	}
+	qsort(firsts, entities, sizeof(*firsts), by_pid);
+	for (const struct chunk_item *first = firsts; first < firsts + entities; first++) {
+		size_t end = first->key + 1;
+		while (end < count && items[end]->entity == first->staged->entity) {
+			end++;
+		}
+		RT_TRY(write_index(chunk, items + first->key, end - first->key, info));
+	}
+	return RT_OK;
+}
+
 static void write_shard_ids(struct ps_chunk *chunk, struct ps_table *table, uint32_t shard)
 {
 	uint8_t key[PS_KEY_ID_LIST];
@@ -479,9 +514,7 @@ static rt_err write_all_index(struct ps_chunk *chunk, struct rt_errinfo *info)
 {
 	RT_TRY(write_open(chunk, info));
 	for (uint32_t shard = 0; shard < chunk->store->log_count; shard++) {
-		size_t count;
-		const struct ps_staged **items = sort_shard(chunk, shard, false, &count);
-		RT_TRY(write_index(chunk, items, count, info));
+		RT_TRY(write_shard_index(chunk, shard, info));
 	}
 	return ps_db_write(chunk->store, chunk->batch, info);
 }

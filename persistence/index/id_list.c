@@ -5,6 +5,7 @@
 
 #include "proto/wire.h"
 
+#define AHEAD      16u /* how many records ahead encoding prefetches */
 #define HASH_BYTES 6u
 #define VARINT_MAX 10u
 
@@ -14,6 +15,7 @@ struct rt_bytes ps_id_list_encode(
 	uint8_t *list = RT_MUST(malloc(8 + count * (VARINT_MAX + HASH_BYTES)));
 	uint8_t *at = ps_put_u64(list, after);
 	for (size_t i = 0; i < count; i++) {
+		__builtin_prefetch(records[i + AHEAD < count ? i + AHEAD : i]);
 		if (records[i]->has_id) {
 			at = pr_varint_put(at, records[i]->offset - after);
 			at = ps_put_u16(at, (uint16_t)(records[i]->hash >> 32));

@@ -88,10 +88,14 @@ void ac_committed_done(struct ac_committed *committed)
 void ac_committed_begin(struct ac_committed *committed, uint32_t shard, uint64_t offset,
 	const struct ps_record *record)
 {
-	bool wanted =
-		record->kind == PS_KIND_COMMAND && is_of_type(committed->process, record->pid);
+	bool wanted = !(record->is_untagged && committed->process->tag != NULL) &&
+		      record->kind == PS_KIND_COMMAND &&
+		      is_of_type(committed->process, record->pid);
 	committed->record = record;
 	committed->rest = wanted ? record->events : (struct rt_bytes){0};
+	if (!wanted) {
+		return;
+	}
 	committed->event = (struct ac_projection_event){.shard = shard,
 		.offset = offset,
 		.seq = record->first_seq - 1,
@@ -102,7 +106,7 @@ bool ac_committed_next(struct ac_committed *committed)
 {
 	const char *tag = committed->process->tag;
 	struct ps_event stored;
-	while (ps_record_next_event(&committed->rest, &stored) &&
+	while (committed->rest.size > 0 && ps_record_next_event(&committed->rest, &stored) &&
 		!ac_event_is_deleted(stored.manifest)) {
 		committed->event.seq++;
 		committed->event.index++;
