@@ -22,7 +22,7 @@
 #define RELOAD_MS    1000u /* interval at which a halted shard checks for an operator's skip */
 /* The checkpoint is saved after reading this many records, even if none had an event for the
  * process manager. */
-#define PASSED_MAX   10000u
+#define PASSED_MAX   1000u
 
 /* ---- time ---- */
 uint64_t ac_process_now_ms(const struct ac_process_runner *runner)
@@ -182,7 +182,8 @@ static bool process_take_page(struct ac_process_runner *runner, struct ac_projec
 		struct ac_shard_cursor *cursor = &runner->cursors[i];
 		if (poll->from[i] != UINT64_MAX && cursor->state == AC_CURSOR_RUNNING) {
 			moved = moved || upto[i] > cursor->read;
-			cursor->read = upto[i];
+			const bool skips = upto[i] >= cursor->matched && upto[i] < cursor->seen;
+			cursor->read = skips ? cursor->seen : upto[i];
 		}
 	}
 	*out_moved = moved;
@@ -269,12 +270,17 @@ void ac_process_runner_record(struct ac_process_runner *runner, uint32_t shard, 
 	const struct ps_record *record)
 {
 	struct ac_shard_cursor *cursor = &runner->cursors[shard];
-	if (cursor->read + 1 != offset || !process_is_free(runner, cursor) || runner->stopped ||
-		ac_example_is_changing(runner->options.registry)) {
+	ac_committed_begin(&runner->committed, shard, offset, record);
+	bool has_event = ac_committed_next(&runner->committed);
+	cursor->matched = has_event || offset != cursor->seen + 1 ? offset : cursor->matched;
+	cursor->seen = offset;
+	if (cursor->read + 1 != offset || cursor->poll != NULL || runner->stopped ||
+		(has_event && (!process_is_free(runner, cursor) ||
+				      ac_example_is_changing(runner->options.registry)))) {
 		return; /* The record is read from the feed later. */
 	}
-	ac_committed_begin(&runner->committed, shard, offset, record);
-	while (cursor->state == AC_CURSOR_RUNNING && ac_committed_next(&runner->committed)) {
+	for (; has_event && cursor->state == AC_CURSOR_RUNNING;
+		has_event = ac_committed_next(&runner->committed)) {
 		process_take_event(runner, &runner->committed.event);
 		ac_process_wake(runner);
 	}
