@@ -20,6 +20,7 @@ ENTITIES = int(os.environ.get("BENCH_ENTITIES", 10_000_000))
 EVENTS = int(os.environ.get("BENCH_EVENTS", 20))
 ACCOUNT_BYTES = 1000  # in memory, with so many events
 EVENT_BYTES = 8  # the payload of a small deposit
+CHECKPOINT_COMMANDS = (256 << 20) // 100  # The record of such a deposit takes at least 100 bytes of the journal.
 GENERATED, FEW = ("--prefix", "acc-"), ("--prefix", "few-")
 
 
@@ -45,10 +46,18 @@ def _generate(data: str, build: str) -> None:
 def _fill_memory(node: Node) -> None:
     """Sends deposits until each load of an entity evicts another."""
     deadline = time.monotonic() + 900
-    while not any(thread["passivated"] for thread in _troupe(node, "status")["workers"]):
+    while not size.total(node, "passivated"):
         if time.monotonic() > deadline:
             raise RuntimeError("the entities do not fill the node's memory")
         size.rate(node, ENTITIES, 5, *GENERATED)
+
+
+def _rate_with_checkpoint(node: Node, seconds: float) -> float:
+    """Measures until the journal has grown by one checkpoint's worth."""
+    parts = [size.load(node, ENTITIES, seconds, *GENERATED, *size.DEPOSIT)]
+    while sum(part["commands"] for part in parts) < CHECKPOINT_COMMANDS:
+        parts.append(size.load(node, ENTITIES, seconds / 2, *GENERATED, *size.DEPOSIT))
+    return sum(part["commands"] for part in parts) / sum(part["seconds"] for part in parts)
 
 
 def _round(node: Node, postgres: Postgres, seconds: float) -> dict[str, float]:
@@ -56,7 +65,10 @@ def _round(node: Node, postgres: Postgres, seconds: float) -> dict[str, float]:
         size.rate(node, size.FEW, 1, *FEW)
         few = size.rate(node, size.FEW, seconds / 2, *FEW)
         size.rate(node, ENTITIES, seconds / 2, *GENERATED)
-        value = size.rate(node, ENTITIES, seconds, *GENERATED)
+        reads = size.status(node)["feeds"]["reads"]
+        value = _rate_with_checkpoint(node, seconds)
+        if size.status(node)["feeds"]["reads"] > reads:
+            raise RuntimeError("the node has read its feed, although no client does")
         node.await_rest()
         postgres.run(64, max(1, round(seconds / 2)))
         theirs = postgres.run(64, max(1, round(seconds)))["value"]

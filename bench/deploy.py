@@ -95,7 +95,10 @@ def deploy(name: str, workers: Workers, seconds: Iterator[float], pause: int) ->
         measure(pause, "a new worker starts")
         workers.running[0].terminate()
         measure(2, "an old worker ends")
+        while workers.running[0].poll() is None:  # It serves until its entities have moved.
+            measure(1)
         workers.end_oldest()
+    measure(2)
     while min(shares[-2:]) < .8 and len(shares) < 300:
         measure(1)
     return min(shares)

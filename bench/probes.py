@@ -19,6 +19,7 @@ import saga
 import scale
 import size
 import sustained
+import worker_states
 import workers
 import zones
 from cluster import QUICK, Cluster, call, split
@@ -148,7 +149,13 @@ class Probes:
         data = os.path.join(self.folder, "size")
         if rest == "cold":
             return self._next_of(rest, lambda: cold.rounds(data, self.build, ROUNDS, 5 * self.seconds))
-        return size.started(data, self.build) if rest == "started" else size.many(data, self.build, 3 * self.seconds)
+        if rest == "ids":
+            return self._next_of(rest, lambda: size.started(data, self.build, 60_000_000, ROUNDS))
+        if rest == "python":
+            return self._next_of(rest, lambda: worker_states.cold(data, self.build, ROUNDS, 2 * self.seconds))
+        if rest == "started":
+            return size.started(data, self.build)[0]
+        return size.many(data, self.build, 3 * self.seconds)
 
     def _sustained(self, rest: str) -> dict[str, Any]:
         return sustained.measure(os.path.join(self.folder, "sustained"), self.build, int(rest), 900)
@@ -182,6 +189,8 @@ class Probes:
     def _workers(self, rest: str) -> dict[str, float]:
         """python.256: who serves the accounts, and so many callers."""
         kind, _, callers = rest.partition(".")
+        if kind == "more":
+            return worker_states.more(os.path.join(self.folder, kind), self.build)
         if not callers:
             return {"memory": workers.memory, "wake": workers.wake}[kind](os.path.join(self.folder, kind))
         if callers == "1":

@@ -109,14 +109,22 @@ def _size() -> list[Row]:
     def row(name: str, text: str, probe: str, ours: str, base: str, base_name: str, least: float) -> Row:
         return Row(name, text, (probe, ours), (probe, base), least=least, unit="cmd/s", peer_name=base_name)
 
+    def start(name: str, text: str, probe: str, how: str, least: float) -> list[Row]:
+        return [row(name, text, probe, how, f"{how}_before", "before it", least),
+                Row(f"{name}.ready", "until that node is ready", (probe, f"{how}_ready_s"), unit="s"),
+                _before(f"{name}.ready", (probe, f"{how}_ready_s"), "s")]
+
     return [
-        row("size.many", "1,000,000 entities", "size.many", "many", "few", "10,000 entities", 0.8),
-        row("size.cold", "10,000,000, memory for a tenth", "size.cold", "value", "few", "10,000 entities", 0.3),
-        row("size.cold", "", "size.cold", "value", "postgres", "postgresql, same rows", 4),
+        row("size.many", "1,000,000 entities", "size.many", "many", "few", "10,000 entities", 0.9),
+        row("size.cold", "10,000,000, memory for a tenth", "size.cold", "value", "few", "10,000 entities", 0.4),
+        row("size.cold", "", "size.cold", "value", "postgres", "postgresql, same rows", 12),
         Row("size.cold.start", "start of that node", ("size.cold", "start_s"), most=5, unit="s"),
-        row("size.killed", "the first 8 s after kill -9", "size.started", "killed", "killed_before", "before it", 0.5),
-        row("size.stopped", "the first 8 s after a clean stop", "size.started", "stopped", "stopped_before",
-            "before it", 0.5),
+        row("size.python", "20,000 in Python, memory for a tenth", "size.python", "value", "warm", "warm", 0.35),
+        *start("size.killed", "the first 8 s after kill -9", "size.started", "killed", 0.8),
+        Row("size.killed.lookups", "command ids looked up on disk", ("size.started", "killed_lookups"), most=500),
+        *start("size.stopped", "the first 8 s after a clean stop", "size.started", "stopped", 0.9),
+        *start("size.ids.killed", "kill -9 after 60,000,000 commands", "size.ids", "killed", 0.8),
+        *start("size.ids.stopped", "a clean stop after as many", "size.ids", "stopped", 0.9),
         row("sustained", "900 bytes for 2 minutes, slowest 5 s", SUSTAINED, "slowest", "mean", "the mean", 0.85),
         Row("sustained.written", "bytes written / records", (SUSTAINED, "written"), most=1.8, unit="x"),
         Row("sustained.disk", "disk / compressed records", (SUSTAINED, "kept"), most=1.15, unit="x"),
@@ -274,6 +282,8 @@ def _workers() -> list[Row]:
         Row(many + ".more", "fourth pass over the first", (many, "growth"), unit="x"),
         Row(many + ".rss", "the node with its store", (many, "node_mib"), unit="MiB"),
         Row(many + ".node", "the same, entities in the node", (many, "entities_mib"), most=64, unit="MiB"),
+        Row("workers.more", "a command of 5 ms, three workers", ("workers.more", "value"), ("workers.more", "one"),
+            least=2.7, unit="cmd/s", peer_name="one worker"),
         Row("workers.wake", "100,000 events, first command", ("workers.wake", "value"), most=50, unit="ms")]
 
 

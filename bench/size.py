@@ -3,6 +3,7 @@ import contextlib
 import os
 import shutil
 import sys
+import time
 from collections.abc import Iterator
 from typing import Any
 
@@ -24,6 +25,15 @@ def new_node(data: str, build: str, *options: str) -> Iterator[Node]:
     finally:
         node.close()
         shutil.rmtree(data, ignore_errors=True)
+
+
+def status(node: Node) -> Any:
+    return json_lines([f"{BUILD}/cmd/troupe/troupe", "status", "--url", node.url])[-1]
+
+
+def total(node: Node, field: str) -> int:
+    """Returns the sum of a counter over the node's shard threads."""
+    return sum(thread.get(field, 0) for thread in status(node)["workers"])
 
 
 def load(node: Node, entities: int, seconds: float, *options: str) -> dict[str, float]:
@@ -62,13 +72,15 @@ def _after_start(node: Node, how: str) -> dict[str, Any]:
         node.process.kill()
     node.close()
     node.start()
+    ready_s = time.monotonic() - node.started
     seconds = [load(node, FEW, 1, *DEPOSIT) for _ in range(AFTER_START_S)]
     return {how: sum(one["commands"] for one in seconds) / sum(one["seconds"] for one in seconds),
-            f"{how}_before": before, f"{how}_seconds": [one["perSecond"] for one in seconds]}
+            f"{how}_before": before, f"{how}_seconds": [one["perSecond"] for one in seconds],
+            f"{how}_ready_s": ready_s, f"{how}_lookups": total(node, "idLookups")}
 
 
-def started(data: str, build: str) -> dict[str, Any]:
-    """Returns the rates before and after kill -9, and before and after a clean stop."""
+def started(data: str, build: str, commands: int = 4_000_000, count: int = 1) -> list[dict[str, Any]]:
+    """Returns `count` rounds of the rates before and after kill -9, and before and after a clean stop."""
     with new_node(data, build) as node:
-        fill(node, FEW, 400)
-        return {**_after_start(node, "killed"), **_after_start(node, "stopped")}
+        fill(node, FEW, commands // FEW)
+        return [{**_after_start(node, "killed"), **_after_start(node, "stopped")} for _ in range(count)]
