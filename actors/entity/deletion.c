@@ -3,6 +3,7 @@
 #include "actors/call/sweep_calls.h"
 #include "actors/catalog/features.h"
 #include "actors/entity/entity.h"
+#include "actors/entity/proxy.h"
 #include "actors/entity/reply.h"
 #include "proto/sweeps.pb-c.h"
 #include "proto/troupe.pb-c.h"
@@ -42,6 +43,9 @@ void ac_deletion_note(struct ac_entity *entity, const struct ac_deleted *deleted
 	entity->seq = deleted->seq;
 	entity->last_offset =
 		deleted->offset > entity->last_offset ? deleted->offset : entity->last_offset;
+	if (entity->proxy != NULL) {
+		ac_standby_free(entity->proxy);
+	}
 	entity->snapshots.events = 0;
 	rt_bytes_free(entity->snapshots.taken.state);
 	entity->snapshots.taken = (struct ps_snapshot){0};

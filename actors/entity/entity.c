@@ -77,6 +77,7 @@ static void entity_on_message(struct rt_mailbox *mailbox, struct rt_message *mes
 	struct ac_entity *entity = RT_CONTAINER(mailbox, struct ac_entity, mailbox);
 	struct ac_call *call = RT_CONTAINER(message, struct ac_call, mailbox_link);
 	entity_touch(entity);
+	call->arrived_ms = (uint32_t)entity->used_ms;
 	if (entity->deleted_ms != 0) {
 		entity_doubt_tombstone(entity);
 	}

@@ -9,6 +9,7 @@
 #include "actors/entity/hold.h"
 #include "actors/entity/reply.h"
 #include "proto/troupe.pb-c.h"
+#include "runtime/base/array.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/container.h"
 
@@ -27,6 +28,8 @@ void ac_proxy_set_phase(struct ac_proxy *proxy, enum ac_proxy_phase phase)
 		if (TAILQ_EMPTY(&all->parked)) {
 			rt_timer_stop(host->thread, &all->sweep);
 		}
+	} else if (proxy->phase != AC_PROXY_IDLE) {
+		TAILQ_REMOVE(&all->busy, proxy, place);
 	}
 	proxy->phase = phase;
 	if (phase == AC_PROXY_DUE) {
@@ -36,6 +39,8 @@ void ac_proxy_set_phase(struct ac_proxy *proxy, enum ac_proxy_phase phase)
 			rt_timer_start(host->thread, &all->sweep, AC_PROXY_SWEEP_MS);
 		}
 		TAILQ_INSERT_TAIL(&all->parked, proxy, place);
+	} else if (phase != AC_PROXY_IDLE) {
+		TAILQ_INSERT_TAIL(&all->busy, proxy, place);
 	}
 }
 
@@ -136,6 +141,7 @@ void ac_proxy_note_eviction(const struct ac_proxy *proxy)
 void ac_proxy_drop(struct ac_proxy *proxy, struct ac_calls *dropped)
 {
 	struct ac_call *call;
+	ac_standby_free(proxy);
 	ac_proxy_unassign(proxy);
 	ac_proxy_count_waiting(proxy, 0, NULL);
 	while ((call = ac_calls_take(&proxy->calls)) != NULL) {
@@ -148,6 +154,7 @@ void ac_proxy_free(struct ac_proxy *proxy)
 	if (proxy == NULL) {
 		return;
 	}
+	ac_standby_free(proxy);
 	ac_proxy_unassign(proxy);
 	ac_proxy_count_waiting(proxy, 0, NULL);
 	ac_proxy_forget_needs(proxy);
@@ -339,6 +346,44 @@ void ac_proxies_run(struct ac_proxies *proxies)
 	}
 }
 
+static void proxy_add_backlog(const struct ac_proxy *proxy, uint64_t now_ms, struct ac_backlog *sum)
+{
+	const struct ac_calls *lists[] = {&proxy->asked, &proxy->calls, &proxy->entity->waiting};
+	for (size_t i = 0; i < sizeof(lists) / sizeof(lists[0]); i++) {
+		if (lists[i]->count > 0) {
+			ac_backlog_add(
+				sum, (struct ac_backlog){lists[i]->count,
+					     (uint32_t)now_ms - lists[i]->first->arrived_ms});
+		}
+	}
+}
+
+void ac_proxies_count_backlog(struct ac_proxies *proxies, struct rt_thread *thread)
+{
+	const struct ac_proxy_list *lists[] = {&proxies->due, &proxies->parked, &proxies->busy};
+	const struct ac_proxy *proxy;
+	struct ac_type_backlog *sums = NULL;
+	size_t count = 0, cap = 0;
+	for (size_t i = 0; i < sizeof(lists) / sizeof(lists[0]); i++) {
+		TAILQ_FOREACH (proxy, lists[i], place) {
+			if (proxy->entity == NULL) {
+				continue;
+			}
+			if (count == 0 || sums[count - 1].type != proxy->entity->type) {
+				RT_ARRAY_GROW(sums, cap, count + 1);
+				sums[count++] =
+					(struct ac_type_backlog){.type = proxy->entity->type};
+			}
+			proxy_add_backlog(
+				proxy, rt_thread_now_ms(thread), &sums[count - 1].backlog);
+		}
+	}
+	if (proxies->sessions != NULL) {
+		ac_sessions_set_backlogs(proxies->sessions, rt_thread_index(thread), sums, count);
+	}
+	free(sums);
+}
+
 static void proxies_sweep(struct rt_thread *thread, struct rt_timer *timer)
 {
 	struct ac_proxies *proxies = RT_CONTAINER(timer, struct ac_proxies, sweep);
@@ -352,6 +397,7 @@ void ac_proxies_init(struct ac_proxies *proxies)
 {
 	TAILQ_INIT(&proxies->due);
 	TAILQ_INIT(&proxies->parked);
+	TAILQ_INIT(&proxies->busy);
 	rt_timer_init(&proxies->sweep, proxies_sweep);
 	proxies->turn.limit = SIZE_MAX;
 }

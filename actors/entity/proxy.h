@@ -18,6 +18,7 @@
  *
  *   proxy.c         the state machine
  *   proxy_worker.c  chooses a worker, or waits for one
+ *   proxy_standby.c builds the state in another worker, before the entity moves there
  *   proxy_turn.c    builds a turn from history and calls
  *   proxy_result.c  turns a result into records and responses
  *
@@ -67,8 +68,7 @@ struct ac_proxy {
 	uint64_t from_seq;
 
 	enum ac_proxy_phase phase;
-	/* link in the list of proxies whose phase is AC_PROXY_DUE, or AC_PROXY_PARKED (waiting for
-	 * a worker) */
+	/* link in the list of its phase in struct ac_proxies, unless the proxy is idle */
 	TAILQ_ENTRY(ac_proxy) place;
 	struct ac_calls asked; /* calls in the turn that is in flight */
 	struct ac_calls calls; /* calls for later turns */
@@ -110,7 +110,10 @@ struct ac_proxy {
 	/* The worker has once returned fewer than three results for a `compares` turn, so carry
 	 * commands are sent without the two requests for the state. */
 	bool stops_early;
-	struct ac_need *needs; /* the parts of the history that some release could not read */
+	bool is_standby;     /* this proxy replays for another proxy's `standby` */
+	bool standby_failed; /* the next move replays in the foreground, which handles all failures */
+	struct ac_standby *standby; /* the state in the worker to which the entity moves, or NULL */
+	struct ac_need *needs;      /* the parts of the history that some release could not read */
 };
 
 /* ---- for the proxy's owner ---- */
@@ -186,6 +189,16 @@ void ac_proxy_misread(struct ac_proxy *proxy, struct rt_bytes pid, const struct 
 void ac_proxy_broken(struct ac_proxy *proxy, const char *why);
 void ac_proxy_forget_needs(struct ac_proxy *proxy);
 void ac_proxy_count_waiting(struct ac_proxy *proxy, uint32_t count, const char *why);
+/* ---- proxy_standby.c ---- */
+/* Returns true if the thread may begin another replay in the background. */
+bool ac_standby_has_capacity(const struct ac_proxy *proxy);
+/* Begins to replay the entity's history in the worker of `assignment`, which it takes over. */
+void ac_standby_begin(struct ac_proxy *proxy, struct ac_assignment assignment);
+/* Returns the release of the standby's worker once that has the state, and otherwise NULL. */
+const struct ac_type *ac_standby_ready(const struct ac_proxy *proxy);
+/* Moves the entity to its ready standby. The next turn brings the events since the replay. */
+void ac_standby_promote(struct ac_proxy *proxy);
+void ac_standby_free(struct ac_proxy *proxy); /* does nothing if the proxy has no standby */
 /* ---- proxy_turn.c ---- */
 /* sends the worker a turn with the next part of the entity's history */
 void ac_proxy_read(struct ac_proxy *proxy);

@@ -102,7 +102,7 @@ static void turn_give(struct ac_proxy *proxy, struct pr_buffer *text, uint64_t e
 		.owner = proxy,
 		.weight = proxy->asked.count + (uint32_t)(events / EVENTS_A_CALL) +
 			  !proxy->asked.count,
-		.events = (uint32_t)events,
+		.events = proxy->is_standby ? 0 : (uint32_t)events,
 		.alone = proxy->losses > 0,
 		.size = text->size};
 	memcpy(turn->bytes, text->data, text->size);
@@ -110,7 +110,7 @@ static void turn_give(struct ac_proxy *proxy, struct pr_buffer *text, uint64_t e
 		pr_buffer_clear(text);
 	}
 	proxy->turn = turn;
-	proxy->phase = AC_PROXY_IN_FLIGHT;
+	ac_proxy_set_phase(proxy, AC_PROXY_IN_FLIGHT);
 	host->proxies.given = true;
 	ac_session_enqueue(proxy->assignment.session, turn);
 }
@@ -371,7 +371,7 @@ static uint64_t history_turn_end(const struct ac_proxy *proxy)
 		proxy->history->sent_count < fitting ? proxy->history->sent_count : fitting;
 	if (ac_call_is_state_check(proxy->calls.first)) {
 		count = CHECK_EVENTS;
-	} else if (count < LOAD_EVENTS) {
+	} else if (count < LOAD_EVENTS || proxy->is_standby) {
 		count = LOAD_EVENTS;
 	}
 	return proxy->seq + count < proxy->upto_seq ? proxy->seq + count : proxy->upto_seq;
@@ -470,7 +470,7 @@ static void history_page_read(struct ac_read *read)
 		ac_proxy_unassign(proxy);
 	} else if (read->load.has_snapshot && !ac_release_takes_snapshot(proxy->assignment.type,
 						      read->load.snapshot.version)) {
-		proxy->phase = AC_PROXY_READING;
+		ac_proxy_set_phase(proxy, AC_PROXY_READING);
 		ac_read_from(read, proxy->shard->host, 1);
 	} else {
 		history_send(proxy, read);
@@ -504,24 +504,26 @@ void ac_proxy_read(struct ac_proxy *proxy)
 		return;
 	}
 	if (history != NULL) {
-		proxy->phase = AC_PROXY_READING;
+		ac_proxy_set_phase(proxy, AC_PROXY_READING);
 		ac_read_from(&history->read, proxy->shard->host, history->read.load.next_seq);
 		return;
 	}
 	history = proxy->history = RT_MUST(malloc(sizeof(*history)));
 	*history = (struct ac_history){.proxy = proxy};
-	const bool restores = !proxy->replays && proxy->from_seq == 0 &&
+	/* A state that has begun without a history is that of a promoted standby. */
+	const uint64_t from_seq = proxy->begun ? proxy->seq + 1 : proxy->from_seq;
+	const bool restores = !proxy->replays && from_seq == 0 &&
 			      ac_type_aggregate(proxy->assignment.type)->snapshot_version != 0;
 	struct ac_state_place place = {0};
 	if (restores && proxy->entity != NULL && history_send_cached(proxy, &place)) {
 		return;
 	}
-	proxy->phase = AC_PROXY_READING;
+	ac_proxy_set_phase(proxy, AC_PROXY_READING);
 	ac_read_init(&history->read, proxy->shard, ac_call_pid(call, pid), call->hash);
 	history->read.done = history_page_read;
 	history->read.load.max_bytes = PAGE_BYTES;
 	history->read.load.upto_seq = proxy->upto_seq;
-	history->read.load.from_seq = proxy->from_seq != 0 ? proxy->from_seq : 1;
+	history->read.load.from_seq = from_seq != 0 ? from_seq : 1;
 	history->read.load.want_snapshot = restores;
 	history->read.cached = place;
 	ac_read_start(&history->read, proxy->shard->host);

@@ -289,6 +289,33 @@ static bool proxy_is_fatal(struct ac_proxy *proxy)
 	return left_ms > 0;
 }
 
+/* Returns the assignment to which a proxy with a suitable worker moves now, or an empty one. */
+static struct ac_assignment proxy_find_better(struct ac_proxy *proxy, struct search *search)
+{
+	struct ac_upgrade upgrade = {.fits = proxy_fits,
+		.arg = search,
+		.events = proxy->seq,
+		.has_background = proxy->entity != NULL && proxy->whole && !proxy->standby_failed,
+		.is_background_free = ac_standby_has_capacity(proxy)};
+	struct ac_assignment better = {0};
+	if (ac_session_is_outranked(proxy->assignment.session)) {
+		better = ac_assignment_upgrade(&proxy->assignment, &upgrade);
+	}
+	if (better.session == NULL && upgrade.has_background &&
+		!ac_call_is_state_check(search->call)) {
+		const uint32_t events = proxy->entity->snapshots.events;
+		upgrade.is_background = events > AC_FOREGROUND_EVENTS;
+		if (!upgrade.is_background || upgrade.is_background_free) {
+			better = ac_assignment_balance(&proxy->assignment, events);
+		}
+	}
+	if (better.session != NULL && upgrade.is_background) {
+		ac_standby_begin(proxy, better);
+		return (struct ac_assignment){0};
+	}
+	return better;
+}
+
 bool ac_proxy_assign(struct ac_proxy *proxy)
 {
 	struct search search = {.proxy = proxy, .call = proxy->calls.first};
@@ -297,26 +324,39 @@ bool ac_proxy_assign(struct ac_proxy *proxy)
 		proxy_without_catalog(proxy);
 		return false;
 	}
+	if (ac_standby_ready(proxy) != NULL && proxy_fits(&search, ac_standby_ready(proxy))) {
+		ac_standby_promote(proxy);
+	}
 	if (proxy->assignment.session == NULL || ac_session_has_ended(proxy->assignment.session) ||
 		!proxy_fits(&search, proxy->assignment.type)) {
+		if (proxy->is_standby) {
+			ac_proxy_fail_all(
+				proxy, TROUPE__CODE__CODE_UNAVAILABLE, "the worker is gone");
+			return false;
+		}
 		assignment = ac_sessions_choose(
 			proxy_sessions(proxy), search.call->in.type, proxy_fits, &search);
 		if (assignment.session == NULL) {
 			proxy_without_worker(proxy, &search);
 			return false;
 		}
-	} else if (proxy->history == NULL && ac_session_is_outranked(proxy->assignment.session)) {
-		assignment =
-			ac_assignment_upgrade(&proxy->assignment, proxy->seq, proxy_fits, &search);
+	} else if (proxy->standby != NULL) {
+		ac_assignment_note_standby(&proxy->assignment);
+	} else if (proxy->history == NULL && !proxy->is_standby) {
+		assignment = proxy_find_better(proxy, &search);
 	}
 	proxy->orphaned_ms = 0;
 	if (assignment.session != NULL) {
 		ac_proxy_unassign(proxy);
 		proxy->assignment = assignment;
+		proxy->standby_failed = false;
+		if (!ac_session_is_outranked(assignment.session)) {
+			ac_standby_free(proxy);
+		}
 	}
-	if (assignment.session != NULL && proxy->entity != NULL) {
-		proxy->entity->type = assignment.type;
-		proxy->entity->aggregate = ac_type_aggregate(assignment.type);
+	if (proxy->entity != NULL && proxy->entity->type != proxy->assignment.type) {
+		proxy->entity->type = proxy->assignment.type;
+		proxy->entity->aggregate = ac_type_aggregate(proxy->assignment.type);
 	}
 	const uint32_t retirements = ac_release_retirements(proxy->assignment.type);
 	if (proxy->retirements != retirements && (proxy->begun || proxy->history != NULL)) {

@@ -60,7 +60,8 @@ struct ac_proxy;
 struct ac_proxies {
 	/* The workers' sessions with this node. Set only this field before ac_proxies_init. */
 	struct ac_sessions *sessions;
-	TAILQ_HEAD(ac_proxy_list, ac_proxy) due, parked;
+	TAILQ_HEAD(ac_proxy_list, ac_proxy) due, parked, busy; /* `busy`: reading or in flight */
+	uint32_t standbys; /* number of replays that run in the background (proxy_standby.c) */
 	/* Retries the proxies in the list `parked`; runs only while that list is not empty. */
 	struct rt_timer sweep;
 	struct pr_buffer turn; /* scratch buffer in which a turn is built */
@@ -79,6 +80,8 @@ void ac_proxies_init(struct ac_proxies *proxies);
 /* Sends the calls that have collected in proxies to the workers, as turns. Call it when the thread
  * has nothing else to do. */
 void ac_proxies_run(struct ac_proxies *proxies);
+/* Counts the calls that wait for workers, for the status. Call it once a second. */
+void ac_proxies_count_backlog(struct ac_proxies *proxies, struct rt_thread *thread);
 
 /* What the shards of one shard thread share. Each shard thread has one host. */
 struct ac_host {

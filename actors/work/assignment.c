@@ -1,6 +1,6 @@
 /* assignment.c - chooses the worker for an entity. The newest release is preferred, but in a
  * rolling deploy its first worker must neither get the load of all the others nor replay every
- * history at once. */
+ * history at once. Within a release, entities move from saturated workers to less busy ones. */
 #include "actors/catalog/releases.h"
 #include "actors/work/sessions_core.h"
 #include "proto/buffer_fields.h"
@@ -13,8 +13,11 @@
 #define LOADED_TURNS 320u
 /* estimate of the events that a worker replays, after the snapshot, when an entity moves to it */
 #define MOVE_EVENTS  50u
+#define BUSY_TICKS   8u /* the time constant of `busy_share` */
+#define SATURATED    (AC_BUSY_ALWAYS * 9 / 10)
+#define SPARE        (AC_BUSY_ALWAYS / 25) /* how much less busy a worker must be to get entities */
 
-static struct ac_served *assignment_served(struct ac_session *session, struct rt_bytes type)
+struct ac_served *ac_session_served(struct ac_session *session, struct rt_bytes type)
 {
 	for (size_t i = 0; i < session->type_count; i++) {
 		const char *name = ac_type_aggregate(session->types[i].type)->name;
@@ -30,7 +33,7 @@ static bool assignment_is_outranked(const struct ac_session *session, struct ac_
 	for (size_t i = 0; i < session->type_count; i++) {
 		const struct ac_type *type = session->types[i].type;
 		const struct ac_served *served =
-			assignment_served(other, rt_bytes_str(ac_type_aggregate(type)->name));
+			ac_session_served(other, rt_bytes_str(ac_type_aggregate(type)->name));
 		if (served != NULL && ac_release_number(served->type) > ac_release_number(type)) {
 			return true;
 		}
@@ -68,6 +71,9 @@ static bool assignment_is_busy(const struct ac_session *session, uint64_t now_ms
 static bool assignment_has_capacity(const struct ac_session *newer, const struct ac_session *older)
 {
 	uint64_t now_ms = rt_clock_now_ms();
+	if (newer->leaving || older->leaving) {
+		return !newer->leaving && newer->replayed < AC_REPLAY_BUDGET;
+	}
 	if (assignment_is_busy(newer, now_ms) || assignment_is_busy(older, now_ms)) {
 		return assignment_is_busy(older, now_ms) &&
 		       newer->assignments < older->assignments &&
@@ -89,6 +95,14 @@ struct search {
 	void *arg;
 };
 
+/* Orders the workers of one release: those that are leaving last, and otherwise round robin. */
+static bool assignment_goes_first(
+	const struct ac_session *session, const struct ac_served *served, struct candidate other)
+{
+	return session->leaving != other.session->leaving ? other.session->leaving
+							  : served->chosen < other.served->chosen;
+}
+
 /* Finds the newest release that search->fits accepts and whose number is strictly between `above`
  * and `below`. Returns the least recently chosen worker of that release. */
 static struct candidate assignment_find(
@@ -97,13 +111,13 @@ static struct candidate assignment_find(
 	struct candidate best = {0};
 	struct ac_session *session;
 	TAILQ_FOREACH (session, &sessions->all, place) {
-		struct ac_served *served = assignment_served(session, search->type);
+		struct ac_served *served = ac_session_served(session, search->type);
 		uint32_t release = served != NULL ? ac_release_number(served->type) : 0;
 		if (served == NULL || release <= above || release >= below) {
 			continue;
 		}
 		bool same = best.session != NULL && served->type == best.served->type;
-		if (same ? served->chosen < best.served->chosen
+		if (same ? assignment_goes_first(session, served, best)
 			 : (best.session == NULL || release >= best.release) &&
 					search->fits(search->arg, served->type)) {
 			best = (struct candidate){session, served, release};
@@ -144,25 +158,141 @@ struct ac_assignment ac_sessions_choose(struct ac_sessions *sessions, struct rt_
 	return assignment;
 }
 
-struct ac_assignment ac_assignment_upgrade(const struct ac_assignment *assignment, uint64_t events,
-	bool (*fits)(void *arg, const struct ac_type *type), void *arg)
+/* Returns true if at least half of the type's workers run the candidate's release or a newer one.
+ * They then take all entities that need a long replay, which the exit of the last old worker would
+ * otherwise cause all at once. */
+static bool assignment_is_half_deployed(struct candidate newer, struct rt_bytes type)
 {
-	const struct search search = {
-		rt_bytes_str(ac_type_aggregate(assignment->type)->name), fits, arg};
+	struct ac_session *session;
+	int32_t lead = 0;
+	TAILQ_FOREACH (session, &newer.session->sessions->all, place) {
+		const struct ac_served *served = ac_session_served(session, type);
+		if (served != NULL) {
+			lead += ac_release_number(served->type) >= newer.release ? 1 : -1;
+		}
+	}
+	return lead >= 0;
+}
+
+static bool assignment_upgrades(
+	const struct ac_assignment *assignment, struct candidate newer, struct ac_upgrade *upgrade)
+{
+	const struct troupe_aggregate *aggregate = ac_type_aggregate(assignment->type);
+	const bool restores = aggregate->snapshot_version != 0 &&
+			      ac_release_takes_snapshot(newer.served->type,
+				      ac_release_snapshot_version(assignment->type));
+	const uint64_t events = restores ? MOVE_EVENTS : upgrade->events;
+	upgrade->is_background = upgrade->has_background && events > AC_FOREGROUND_EVENTS;
+	const bool has_budget = upgrade->is_background ? upgrade->is_background_free
+						       : newer.session->replayed < AC_REPLAY_BUDGET;
+	bool moves = assignment_has_capacity(newer.session, assignment->session) ||
+		     (!restores && has_budget &&
+			     assignment_is_half_deployed(newer, rt_bytes_str(aggregate->name)));
+	if (upgrade->is_background) {
+		return moves && has_budget;
+	}
+	newer.session->replayed += moves ? events : 0;
+	return moves;
+}
+
+struct ac_assignment ac_assignment_upgrade(
+	const struct ac_assignment *assignment, struct ac_upgrade *upgrade)
+{
+	const struct search search = {rt_bytes_str(ac_type_aggregate(assignment->type)->name),
+		upgrade->fits, upgrade->arg};
 	struct ac_sessions *sessions = assignment->session->sessions;
 	struct ac_assignment newer = {0};
 	uv_mutex_lock(&sessions->mutex);
 	struct candidate best =
 		assignment_find(sessions, &search, ac_release_number(assignment->type), INT64_MAX);
-	if (best.session != NULL && assignment_has_capacity(best.session, assignment->session)) {
-		newer = assignment_assign(best);
-		bool restores = ac_release_takes_snapshot(
-			newer.type, ac_release_snapshot_version(assignment->type));
-		best.session->replayed += restores ? MOVE_EVENTS : events;
+	if (best.session != NULL && !best.session->leaving) {
+		assignment->session->hands_over = true;
+		newer = assignment_upgrades(assignment, best, upgrade) ? assignment_assign(best)
+								       : newer;
 	}
 	ac_sessions_unlock(sessions);
 	return newer;
 }
+
+/* ---- balancing ---- */
+
+void ac_session_count_busy(struct ac_session *session, uint64_t now_ns)
+{
+	session->busy_ns += STAILQ_EMPTY(&session->batches) ? 0 : now_ns - session->busy_counted_ns;
+	session->busy_counted_ns = now_ns;
+}
+
+void ac_sessions_weigh(struct ac_sessions *sessions)
+{
+	const uint64_t now_ns = rt_clock_now_ns(), tick_ns = now_ns - sessions->ticked_ns + 1;
+	uint32_t least = AC_BUSY_ALWAYS;
+	struct ac_session *session;
+	sessions->ticked_ns = now_ns;
+	TAILQ_FOREACH (session, &sessions->all, place) {
+		ac_session_count_busy(session, now_ns);
+		const uint32_t share = (uint32_t)(session->busy_ns * AC_BUSY_ALWAYS / tick_ns);
+		session->busy_share = (session->busy_share * (BUSY_TICKS - 1) + share) / BUSY_TICKS;
+		session->busy_ns = 0;
+		least = session->busy_share < least ? session->busy_share : least;
+	}
+	TAILQ_FOREACH (session, &sessions->all, place) {
+		session->sheds = session->leaving || (session->busy_share >= SATURATED &&
+							     session->busy_share > least + SPARE);
+	}
+}
+
+/* The busy share says that a move pays in the long run. The queue must be shorter right now too,
+ * since that share lags; and so an entity that saturates a worker all by itself stays there. */
+static bool assignment_relieves(const struct ac_session *to, const struct ac_session *from)
+{
+	return !to->leaving && (from->leaving || (to->busy_share + SPARE < from->busy_share &&
+							 to->outstanding * 2 < from->outstanding));
+}
+
+bool ac_session_should_stay(struct ac_session *session)
+{
+	return session->leaving
+		       ? atomic_exchange(&session->hands_over, false)
+		       : session->sessions->count > 1 && session->recent_turns >= LOADED_TURNS;
+}
+
+void ac_assignment_note_standby(const struct ac_assignment *assignment)
+{
+	assignment->session->hands_over = true;
+}
+
+struct ac_assignment ac_assignment_balance(const struct ac_assignment *assignment, uint64_t events)
+{
+	struct ac_session *from = assignment->session, *to;
+	struct candidate best = {0};
+	if (!atomic_load_explicit(&from->sheds, memory_order_relaxed)) {
+		return (struct ac_assignment){0};
+	}
+	const struct rt_bytes name = rt_bytes_str(ac_type_aggregate(assignment->type)->name);
+	uv_mutex_lock(&from->sessions->mutex);
+	TAILQ_FOREACH (to, &from->sessions->all, place) {
+		struct ac_served *served =
+			assignment_relieves(to, from) ? ac_session_served(to, name) : NULL;
+		if (served == NULL || served->type != assignment->type) {
+			continue;
+		}
+		from->hands_over = true;
+		if (to->replayed < AC_REPLAY_BUDGET &&
+			(best.session == NULL || served->chosen < best.served->chosen)) {
+			best = (struct candidate){.session = to, .served = served};
+		}
+	}
+	if (best.session != NULL) {
+		best.session->replayed += events > MOVE_EVENTS ? events : MOVE_EVENTS;
+		/* Once the two have as many entities, only one moves in each tick. */
+		from->sheds = from->leaving || from->assignments > best.session->assignments + 1;
+	}
+	const struct ac_assignment other = assignment_assign(best);
+	ac_sessions_unlock(from->sessions);
+	return other;
+}
+
+/* ---- keys ---- */
 
 struct ac_assignment ac_assignment_sibling(const struct ac_assignment *assignment)
 {

@@ -17,15 +17,17 @@ enum {
 	WORK_BATCH = 2,
 	WORK_RESULTS = 3,
 	WORK_MORE = 4,
+	WORK_LEAVING = 5,
 	TURNS_BATCH = 1,
 	TURNS_TURN = 2,
+	TURNS_STAY = 5,
 	RESULTS_RESULT = 1
 };
 
 struct work {
 	uint64_t session, batch;
 	struct rt_bytes results;
-	bool more;
+	bool more, leaving;
 };
 
 /* ---- returning turns to their threads ---- */
@@ -71,6 +73,7 @@ void ac_session_enqueue(struct ac_session *session, struct ac_turn *turn)
 	uv_mutex_lock(&session->sessions->mutex);
 	STAILQ_INSERT_TAIL(&session->queue, turn, place);
 	session->replayed += turn->events;
+	session->outstanding++;
 	if (session->ended) {
 		batches_post(&session->queue, AC_TURN_RETURNED);
 	}
@@ -88,8 +91,10 @@ static void batch_begin(struct ac_session *session, struct pr_buffer *message, u
 	*batch = (struct ac_batch){
 		.number = ++session->last_batch, .sent_ms = now_ms, .pieces.limit = RESULTS_MAX};
 	STAILQ_INIT(&batch->turns);
+	ac_session_count_busy(session, rt_clock_now_ns());
 	STAILQ_INSERT_TAIL(&session->batches, batch, place);
 	pr_buffer_varint(message, TURNS_BATCH, batch->number);
+	pr_buffer_varint(message, TURNS_STAY, ac_session_should_stay(session));
 	struct ac_turn *turn, *next = STAILQ_FIRST(&session->queue);
 	do {
 		turn = next;
@@ -202,6 +207,8 @@ static const char *batch_take(struct ac_session *session, const struct work *wor
 		       "turn";
 	}
 	session->turns += batch->count;
+	session->outstanding -= batch->count;
+	ac_session_count_busy(session, rt_clock_now_ns());
 	batch_adapt(session, batch, now_ms);
 	STAILQ_REMOVE(&session->batches, batch, ac_batch, place);
 	batch_end(batch, AC_TURN_DONE);
@@ -219,6 +226,7 @@ static bool batches_read_work(struct rt_bytes packed, struct work *out)
 		       : field.number == WORK_BATCH   ? pr_field_u64(&field, &out->batch)
 		       : field.number == WORK_RESULTS ? pr_field_bytes(&field, &out->results)
 		       : field.number == WORK_MORE    ? pr_field_bool(&field, &out->more)
+		       : field.number == WORK_LEAVING ? pr_field_bool(&field, &out->leaving)
 						      : true;
 	}
 	return good && got == 0;
@@ -255,6 +263,9 @@ static bool batches_poll(struct ac_session *session, const struct work *work, st
 		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST, "%s", wrong);
 		ac_session_end(session, true, wrong);
 		return false;
+	}
+	if (work->leaving && !session->leaving) {
+		session->leaving = session->sheds = session->hands_over = true;
 	}
 	if (!work->more) {
 		call->held_until_ms = now_ms + AC_POLL_MS;

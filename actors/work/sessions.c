@@ -110,6 +110,7 @@ static void sessions_tick(struct rt_thread *thread, struct rt_timer *timer)
 			ac_batches_send(session, now_ms);
 		}
 	}
+	ac_sessions_weigh(sessions);
 	sessions->ticking = sessions->count > 0;
 	if (sessions->ticking) {
 		rt_timer_start(thread, timer, TICK_MS);
@@ -283,6 +284,7 @@ static void session_status(const struct ac_session *session, struct pr_buffer *o
 	pr_json_uint(out, PR_FIELD(connectedMs), rt_clock_now_ms() - session->begun_ms);
 	pr_json_uint(out, PR_FIELD(entities), session->assignments);
 	pr_json_uint(out, PR_FIELD(turns), session->turns);
+	pr_json_uint(out, PR_FIELD(busyPercent), ac_busy_percent(session->busy_share));
 	pr_json_uint(out, PR_FIELD(unfit), session->unfit);
 	pr_json_text(out, PR_FIELD(lastUnfit), session->unfit > 0 ? session->unfit_why : "");
 	pr_buffer_str(out, "}");

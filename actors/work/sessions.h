@@ -25,6 +25,8 @@
 #define AC_SESSIONS_PER_TOKEN 128u
 /* A worker's poll gets an empty response if no turn arrives within this time. */
 #define AC_POLL_MS            1000u
+/* An entity that moves to another worker replays more events than this in the background. */
+#define AC_FOREGROUND_EVENTS  256u
 
 struct ac_sessions;
 struct ac_session;
@@ -111,11 +113,24 @@ struct ac_assignment ac_sessions_choose(struct ac_sessions *sessions, struct rt_
 /* Returns true if, for any type that this session serves, a worker with a newer release is
  * connected. Takes no lock. */
 bool ac_session_is_outranked(const struct ac_session *session);
-/* Returns an assignment to a worker that has spare capacity and runs a newer release, for which the
- * callback `fits` returns true. Returns an empty assignment if there is no such worker. `events` is
- * the length of the entity's history. */
-struct ac_assignment ac_assignment_upgrade(const struct ac_assignment *assignment, uint64_t events,
-	bool (*fits)(void *arg, const struct ac_type *type), void *arg);
+/* The question whether an entity should move to a worker of a newer release that `fits` accepts. */
+struct ac_upgrade {
+	bool (*fits)(void *arg, const struct ac_type *type);
+	void *arg;
+	uint64_t events; /* the length of the entity's history */
+	/* Whether a long replay may run in the background, and whether it could begin now. */
+	bool has_background, is_background_free;
+	bool is_background; /* result: the entity is to stay until the new worker has its state */
+};
+/* Returns an assignment to such a worker, or an empty one if the entity should stay for now. */
+struct ac_assignment ac_assignment_upgrade(
+	const struct ac_assignment *assignment, struct ac_upgrade *upgrade);
+/* If the entity's worker is saturated or leaving, returns an assignment to a less busy worker of the same
+ * release, which would replay `events` events. Otherwise returns an empty one, usually without
+ * taking the lock. */
+struct ac_assignment ac_assignment_balance(const struct ac_assignment *assignment, uint64_t events);
+/* Notes that the entity is being replayed in another worker, so that its own does not exit yet. */
+void ac_assignment_note_standby(const struct ac_assignment *assignment);
 /* Returns a second assignment to the same worker, with a new key, so that the worker builds the
  * entity's state from scratch. */
 struct ac_assignment ac_assignment_sibling(const struct ac_assignment *assignment);
@@ -134,6 +149,22 @@ void ac_session_unfit(struct ac_session *session, struct rt_bytes pid, const cha
  * of the type. `why` is the reason, or NULL. */
 void ac_sessions_waiting(
 	struct ac_sessions *sessions, const struct ac_type *type, int32_t more, const char *why);
+/* The calls of one type that workers have yet to finish. */
+struct ac_backlog {
+	uint32_t calls, oldest_ms;
+};
+struct ac_type_backlog {
+	const struct ac_type *type;
+	struct ac_backlog backlog;
+};
+/* Replaces the backlogs of one shard thread in the status. A type may occur more than once. */
+void ac_sessions_set_backlogs(struct ac_sessions *sessions, uint32_t thread,
+	const struct ac_type_backlog *list, size_t count);
+static inline void ac_backlog_add(struct ac_backlog *sum, struct ac_backlog more)
+{
+	sum->calls += more.calls;
+	sum->oldest_ms = more.oldest_ms > sum->oldest_ms ? more.oldest_ms : sum->oldest_ms;
+}
 /* Count failures for the status. ac_sessions_unserved: a call failed because no suitable worker was
  * connected. ac_session_defect: a call failed because of a bug in the worker. */
 void ac_sessions_unserved(struct ac_sessions *sessions, struct rt_bytes type, const char *why);

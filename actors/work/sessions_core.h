@@ -19,7 +19,14 @@
  * is charged twice, when it is decided and when the history is sent, so this allows 20,000 events a
  * second. */
 #define AC_REPLAY_BUDGET       2000u
+#define AC_BUSY_ALWAYS         10000u /* ac_session.busy_share of a worker that is never idle */
+#define AC_THREADS_MAX         64u
 #define AC_FATAL_MAX           1024u
+
+static inline uint32_t ac_busy_percent(uint32_t busy_share)
+{
+	return (busy_share * 100 + AC_BUSY_ALWAYS / 2) / AC_BUSY_ALWAYS;
+}
 
 STAILQ_HEAD(ac_turns, ac_turn);
 
@@ -49,6 +56,16 @@ struct ac_session {
 	 * session's share of AC_REPLAY_BUDGET. */
 	uint64_t replayed;
 	uint64_t recent_turns; /* count of turns that decays by 1/32 with each tick */
+	uint32_t outstanding;  /* number of turns that are queued or in flight */
+	/* The time with a batch in flight since the last tick, counted up to busy_counted_ns; and
+	 * its share of about the last half second. */
+	uint64_t busy_ns, busy_counted_ns;
+	uint32_t busy_share;
+	bool leaving; /* the worker is shutting down, and serves only until its entities have moved */
+	_Atomic bool
+		hands_over; /* since the last batch, an entity has been on its way to another worker */
+	_Atomic bool
+		sheds; /* the worker is leaving, or saturated while another has time to spare */
 	uint64_t ticked_turns; /* `turns` at the last tick */
 
 	struct ac_turns queue;           /* turns that wait for a poll */
@@ -85,6 +102,7 @@ struct ac_type_status {
 	struct ac_type_status *next;
 	uint64_t served_ms; /* when the type's last worker left, or when this struct was created */
 	uint32_t waiting;   /* number of calls that wait for a worker */
+	struct ac_backlog backlogs[AC_THREADS_MAX]; /* the last sample of each shard thread */
 	uint64_t unserved, unserved_ms, defects, differences, difference_ms;
 	char unserved_why[RT_ERRINFO_TEXT], defect_why[256], difference_why[400];
 	char type[];
@@ -114,6 +132,7 @@ struct ac_sessions {
 	struct rt_timer timer;
 	struct rt_post start;
 	bool ticking;
+	uint64_t ticked_ns;
 };
 
 /* ---- sessions.c ---- */
@@ -125,9 +144,17 @@ void ac_session_end(struct ac_session *session, bool failed, const char *why);
 void ac_session_free_if_unused(struct ac_session *session); /* the caller holds the lock */
 
 /* ---- assignment.c ---- */
+/* Returns NULL if the worker does not serve a type of this name. */
+struct ac_served *ac_session_served(struct ac_session *session, struct rt_bytes type);
 /* Updates each session's `outranked`, which says that another session has a newer release of one of
  * its types. Call it with the lock held, after the session `changed` has begun or ended. */
 void ac_sessions_rank(struct ac_sessions *sessions, struct ac_session *changed);
+/* Updates each session's `busy_share` and `sheds`. Call it at each tick, with the lock held. */
+void ac_sessions_weigh(struct ac_sessions *sessions);
+/* Returns the field `stay` of the worker's next batch. The caller holds the lock. */
+bool ac_session_should_stay(struct ac_session *session);
+/* Brings `busy_ns` up to date. Call it with the lock held, before `batches` changes. */
+void ac_session_count_busy(struct ac_session *session, uint64_t now_ns);
 
 /* ---- type_status.c ---- */
 /* The caller holds the lock. */

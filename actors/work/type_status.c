@@ -64,6 +64,23 @@ void ac_type_status_session_ended(const struct ac_session *session)
 	}
 }
 
+void ac_sessions_set_backlogs(struct ac_sessions *sessions, uint32_t thread,
+	const struct ac_type_backlog *list, size_t count)
+{
+	struct ac_type_status *status;
+	RT_ASSERT(thread < AC_THREADS_MAX);
+	uv_mutex_lock(&sessions->mutex);
+	for (status = sessions->type_statuses; status != NULL; status = status->next) {
+		status->backlogs[thread] = (struct ac_backlog){0};
+	}
+	for (size_t i = 0; i < count; i++) {
+		status = type_status_of(
+			sessions, rt_bytes_str(ac_type_aggregate(list[i].type)->name));
+		ac_backlog_add(&status->backlogs[thread], list[i].backlog);
+	}
+	ac_sessions_unlock(sessions);
+}
+
 void ac_sessions_waiting(
 	struct ac_sessions *sessions, const struct ac_type *type, int32_t more, const char *why)
 {
@@ -257,6 +274,25 @@ static void type_status_print_releases(const struct ac_sessions *sessions,
 	}
 }
 
+static void type_status_print_load(const struct ac_sessions *sessions,
+	const struct ac_type_status *status, uint32_t workers, struct pr_buffer *out)
+{
+	struct ac_session *session;
+	struct ac_backlog backlog = {0};
+	uint32_t busy = 0;
+	for (uint32_t i = 0; i < AC_THREADS_MAX; i++) {
+		ac_backlog_add(&backlog, status->backlogs[i]);
+	}
+	TAILQ_FOREACH (session, &sessions->all, place) {
+		busy += ac_session_served(session, rt_bytes_str(status->type)) != NULL
+				? session->busy_share
+				: 0;
+	}
+	pr_json_uint(out, PR_FIELD(queuedCalls), backlog.calls);
+	pr_json_uint(out, PR_FIELD(oldestQueuedMs), backlog.oldest_ms);
+	pr_json_uint(out, PR_FIELD(busyPercent), workers > 0 ? ac_busy_percent(busy / workers) : 0);
+}
+
 static void type_status_print(struct ac_sessions *sessions, const char *name, struct pr_buffer *out)
 {
 	const struct ac_type_status *status = type_status_of(sessions, rt_bytes_str(name));
@@ -267,6 +303,7 @@ static void type_status_print(struct ac_sessions *sessions, const char *name, st
 	pr_json_uint(out, PR_FIELD(workers), workers);
 	pr_json_uint(out, PR_FIELD(withoutWorkerMs), workers > 0 ? 0 : now_ms - status->served_ms);
 	pr_json_uint(out, PR_FIELD(waitingCalls), status->waiting);
+	type_status_print_load(sessions, status, workers, out);
 	pr_json_uint(out, PR_FIELD(unservedCalls), status->unserved);
 	pr_json_uint(out, PR_FIELD(lastUnservedAgoMs),
 		status->unserved > 0 ? now_ms - status->unserved_ms : 0);

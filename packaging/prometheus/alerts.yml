@@ -137,6 +137,14 @@ groups:
         annotations:
           summary: "Calls to {{ $labels.job }} fail because no connected worker can read them."
           runbook: docs/operate.md#troupecallsunserved
+      - alert: TroupeWorkersSaturated
+        expr: max by (job) (troupe_trouble{kind="workers_saturated"}) == 1
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Calls to {{ $labels.job }} wait for busy workers."
+          runbook: docs/operate.md#troupeworkerssaturated
       - alert: TroupeProjectionStuck
         expr: max by (job) (troupe_trouble{kind="projection_stuck"}) == 1
         for: 2m

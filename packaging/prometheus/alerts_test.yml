@@ -272,6 +272,22 @@ tests:
               summary: "Calls to troupe fail because no connected worker can read them."
               runbook: docs/operate.md#troupecallsunserved
 
+  - name: workers that stay saturated
+    interval: 1m
+    input_series:
+      - series: troupe_trouble{job="troupe",instance="a",kind="workers_saturated"}
+        values: 0x4 1x9 0x9
+    alert_rule_test:
+      - {alertname: TroupeWorkersSaturated, eval_time: 6m}
+      - {alertname: TroupeWorkersSaturated, eval_time: 20m}
+      - alertname: TroupeWorkersSaturated
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {job: troupe, severity: warning}
+            exp_annotations:
+              summary: "Calls to troupe wait for busy workers."
+              runbook: docs/operate.md#troupeworkerssaturated
+
   - name: a tenth of the calls fails; not a hundredth, a few on an idle cluster, or one burst
     interval: 10s
     input_series:

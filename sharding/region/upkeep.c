@@ -13,6 +13,7 @@ static void upkeep_slow(struct rt_thread *thread, struct rt_timer *timer)
 	sh_space_tick(region);
 	ac_host_trim_idle(&region->host, rt_thread_now_ms(thread));
 	ac_state_caches_flush(&region->host, false);
+	ac_proxies_count_backlog(&region->host.proxies, thread);
 	sh_snapshots_tick(region);
 	sh_time_tick(region);
 	atomic_store_explicit(

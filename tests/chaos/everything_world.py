@@ -62,7 +62,7 @@ class World(ClusterTest):
         self.receiver = self.enterContext(Receiver(lambda request: 200 if request.path != "/mail" or self.takes_mail
                                                    else 400))
         self.start(node_count, "--effects-allow", self.receiver.destination, "--journal", "1M",
-                   "--snapshot-every", "3")
+                   "--snapshot-every", "3", "--memory", "16K")  # Most entities are then loaded from the state cache.
         self.read_file = os.path.join(self.directory, "read.jsonl")
         open(self.read_file, "w").close()
         self.programs = {}

@@ -30,6 +30,7 @@ enum td_alert_kind {
 	TD_PROCESS_STOPPED,
 	TD_WORKER_MISSING, /* also raised for types that are no longer used, so there may be many */
 	TD_CALLS_UNSERVED,
+	TD_WORKERS_SATURATED,
 	TD_PROJECTION_STUCK,
 	TD_OUTLET_STUCK,
 	TD_QUARANTINED,

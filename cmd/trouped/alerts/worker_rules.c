@@ -26,6 +26,8 @@
 #define UNSERVED_MS    8000u
 #define DIFFERS_MS     3600000u /* how long the alert lasts after a state last differed */
 #define WAITING_CHECKS 3u
+#define QUEUED_MS      1000u
+#define QUEUED_CHECKS  10u
 #define EXCERPT_BYTES  400u
 
 /* The beginning of a user's text, on one line. */
@@ -79,6 +81,9 @@ static void worker_rules_check_type(
 		has_workers && td_count_of(type, PR_FIELD(waitingCalls)) > 0, WAITING_CHECKS);
 	bool fail = unserved > seen->excused &&
 		    td_count_of(type, PR_FIELD(lastUnservedAgoMs)) < UNSERVED_MS;
+	bool queue = td_sustained_for(&seen->queued,
+		has_workers && td_count_of(type, PR_FIELD(oldestQueuedMs)) >= QUEUED_MS,
+		QUEUED_CHECKS);
 	struct rt_shell_word word;
 	rt_shell_quote(name, &word);
 	if (!has_workers && td_count_of(type, PR_FIELD(withoutWorkerMs)) >= ABSENT_MS) {
@@ -95,6 +100,12 @@ static void worker_rules_check_type(
 			worker_rules_excerpt(type, fail ? PR_FIELD(lastUnserved) : "",
 				"the reason is shown once a call has timed out")
 				.text);
+	} else if (queue) {
+		td_alert_list_add(out, TD_WORKERS_SATURATED,
+			"Calls to the type %s keep waiting for over a second, since its workers "
+			"are busy; "
+			"start more workers; to count them: troupe release list",
+			word.text);
 	}
 	if (td_count_of(type, PR_FIELD(differences)) > 0 &&
 		td_count_of(type, PR_FIELD(lastDifferenceAgoMs)) < DIFFERS_MS) {

@@ -18,6 +18,7 @@ struct td_worker_types {
 		uint64_t name_hash;
 		/* Consecutive checks in which calls waited although workers were connected. */
 		uint32_t waiting;
+		uint32_t queued; /* consecutive checks in which a call had been queued for long */
 		bool had_workers;
 		/* The number of calls that no worker served while the type had no worker at all.
 		 * They are not counted toward the alert about unserved calls. */
