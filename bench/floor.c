@@ -1,14 +1,18 @@
 /*
- * floor.c - measures the machine's own latency: a synced append, and a round trip through libnng.
+ * floor.c - measures the machine's own limits: a synced append, a round trip through libnng, and an
+ * HTTP server that does no work.
  *
  * usage: floor sync DIR SECONDS    256-byte appends to a growing file, fdatasync after each
  *        floor echo SECONDS        REQ to REP over TCP loopback, between two processes
+ *        floor http                prints a port, and sends a constant for each request to it
  *
- * The sum of the two medians is the lower bound for a single caller's durable command. Each mode
- * prints one JSON line.
+ * The first two modes print one JSON line. The sum of their medians is the lower bound for a single
+ * caller's durable command.
  */
 #include <errno.h>
 #include <fcntl.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <nng/nng.h>
 #include <nng/protocol/reqrep0/rep.h>
 #include <nng/protocol/reqrep0/req.h>
@@ -18,7 +22,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/epoll.h>
 #include <sys/prctl.h>
+#include <sys/socket.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -28,6 +34,7 @@
 #define APPEND_BYTES  256
 #define REQUEST_BYTES 200
 #define ANSWER_BYTES  32
+#define POLL_EVENTS   1024
 #define WARM_NS       100000000u
 
 static struct rt_hist hist;
@@ -204,6 +211,61 @@ static void measure_echo(double seconds)
 	nng_close(socket);
 }
 
+/* ---- HTTP ---- */
+
+static void http_watch(int poller, int fd)
+{
+	const int on = 1;
+	struct epoll_event event = {.events = EPOLLIN, .data.fd = fd};
+	if (fd < 0 || setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on)) != 0 ||
+		epoll_ctl(poller, EPOLL_CTL_ADD, fd, &event) != 0) {
+		fail("watch a socket", strerror(errno));
+	}
+}
+
+/* Sends what a node responds to a deposit. Each read counts as one request, since wrk sends a
+ * request in one piece and then waits for the response. */
+static void http_respond(int fd)
+{
+	static const char response[] =
+		"HTTP/1.1 200 OK\r\nDate: Fri, 17 May 2024 09:30:00 GMT\r\n"
+		"Content-Type: application/json\r\nContent-Length: 51\r\n"
+		"X-Position: account|a1234:21\r\n\r\n"
+		"{\"sequenceNr\":21,\"events\":1,\"reply\":{\"balance\":20}}";
+	char input[4096];
+	if (recv(fd, input, sizeof(input), 0) <= 0 ||
+		send(fd, response, sizeof(response) - 1, MSG_NOSIGNAL) < 0) {
+		close(fd);
+	}
+}
+
+static _Noreturn void http_serve(void)
+{
+	struct sockaddr_in address = {
+		.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+	socklen_t size = sizeof(address);
+	const int poller = epoll_create1(0), listener = socket(AF_INET, SOCK_STREAM, 0);
+	prctl(PR_SET_PDEATHSIG, SIGKILL);
+	http_watch(poller, listener);
+	if (bind(listener, (struct sockaddr *)&address, size) != 0 ||
+		listen(listener, SOMAXCONN) != 0 ||
+		getsockname(listener, (struct sockaddr *)&address, &size) != 0) {
+		fail("listen", strerror(errno));
+	}
+	dprintf(STDOUT_FILENO, "%d\n", ntohs(address.sin_port));
+	for (;;) {
+		struct epoll_event events[POLL_EVENTS];
+		const int count = epoll_wait(poller, events, POLL_EVENTS, -1);
+		for (int i = 0; i < count; i++) {
+			if (events[i].data.fd == listener) {
+				http_watch(poller, accept(listener, NULL, NULL));
+			} else {
+				http_respond(events[i].data.fd);
+			}
+		}
+	}
+}
+
 int main(int argc, char **argv)
 {
 	rt_hist_reset(&hist);
@@ -211,8 +273,11 @@ int main(int argc, char **argv)
 		measure_sync(argv[2], atof(argv[3]));
 	} else if (argc == 3 && strcmp(argv[1], "echo") == 0) {
 		measure_echo(atof(argv[2]));
+	} else if (argc == 2 && strcmp(argv[1], "http") == 0) {
+		http_serve();
 	} else {
-		fprintf(stderr, "usage: floor sync DIR SECONDS | floor echo SECONDS\n");
+		fprintf(stderr,
+			"usage: floor sync DIR SECONDS | floor echo SECONDS | floor http\n");
 		return 2;
 	}
 	return 0;

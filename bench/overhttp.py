@@ -1,6 +1,7 @@
 """A node of ours that is called as Pekko and Restate are: deposits over HTTP/JSON, from wrk."""
 
 import re
+import subprocess
 import sys
 from typing import Callable
 
@@ -9,6 +10,18 @@ from peers.wrk import ENTITIES, Deposits, Figures, need
 
 sys.path.append("tests/client")
 import troupe_client as wire  # noqa: E402
+
+
+def floor(build: str, callers: int, seconds: float) -> Figures:
+    """Sends the same requests to a server that parses nothing and responds with a constant."""
+    need("HTTP", wrk="wrk")
+    with subprocess.Popen([f"{build}/bench/floor", "http"], stdout=subprocess.PIPE) as server:
+        try:
+            assert server.stdout
+            url = f"http://127.0.0.1:{int(server.stdout.readline())}/v1/account"
+            return Deposits("floor", url, None, server_us=server.pid).run(callers, seconds, keys=True)
+        finally:
+            server.kill()
 
 
 class OverHttp:

@@ -25,7 +25,7 @@ import zones
 from cluster import QUICK, Cluster, call, split
 from machine import Quota, Watch, thread_seconds
 from node import BUILD, Absent, Node, json_lines
-from overhttp import OverHttp
+from overhttp import OverHttp, floor as http_floor
 from peers.durable import Dbos, Temporal
 from peers.pekko import Pekko
 from peers.postgres import Postgres, missing as postgres_missing
@@ -229,6 +229,9 @@ class Probes:
         return {"value": 100 * used / (time.monotonic() - start)}
 
     def _floor(self, rest):
+        """sync, echo, or a number of HTTP connections."""
+        if rest.isdigit():
+            return http_floor(self.build, int(rest), self.seconds)
         where = [self.folder] if rest == "sync" else []
         return json_lines([f"{self.build}/bench/floor", rest, *where, str(min(self.seconds, 1.0))])[-1]
 

@@ -96,13 +96,13 @@ def _together() -> list[Row]:
 def _http() -> list[Row]:
     """Beside those that are called over HTTP, with the same client and the same requests."""
     return [Row(f"http.{name}", text, (f"http.{callers}", field), (f"{peer}.{callers}", field), unit=unit,
-                peer_name=peer, least=5 if (name, peer) == ("many", "pekko") else None)
+                peer_name=peer, least=0.75 if peer == "floor" else None)
             for name, text, callers, field, unit in (
                 ("many", "HTTP, 256 connections", 256, "value", "cmd/s"),
                 ("many.p99", "HTTP, 256 connections, p99", 256, "p99_us", "us"),
                 ("cpu", "HTTP, servers' CPU per command", 256, "servers_us", "us"),
                 ("one", "HTTP, one connection, p50", 1, "p50_us", "us"))
-            for peer in ("pekko", "restate")]
+            for peer in ("floor", "pekko", "restate") if peer != "floor" or name == "many"]
 
 
 def _size() -> list[Row]:

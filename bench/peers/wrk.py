@@ -21,10 +21,11 @@ def need(peer: str, **packages: str) -> None:
 
 
 class Deposits:
-    """To URL/aN/Deposit, of accounts that are open and empty. total: the sum of their balances. parts: the
-    processes that do the work, by the name of the figure that says what each spends on a command."""
+    """To URL/aN/Deposit, of accounts that are open and empty. total: the sum of their balances, or None
+    if the server keeps none. parts: the processes that do the work, by the name of the figure that says what each
+    spends on a command."""
 
-    def __init__(self, name: str, url: str, total: Callable[[], int], **parts: int) -> None:
+    def __init__(self, name: str, url: str, total: Callable[[], int] | None, **parts: int) -> None:
         self.name, self.url, self.total, self.parts = name, url, total, parts
         self.answered = self.cut_off = 0
         self.token: str | None = None
@@ -55,5 +56,6 @@ class Deposits:
         for name, pid in self.parts.items():
             result[name] = (tree_seconds(pid) - before[name]) * 1e6 / max(1, result["count"])
         result["servers_us"] = sum(result[name] for name in self.parts)
-        self.check("the balances add up to", self.total())
+        if self.total:
+            self.check("the balances add up to", self.total())
         return result
