@@ -37,7 +37,11 @@ static bool flat_string(struct flat_cursor *in, struct rt_bytes *out)
 		return false;
 	}
 	bool plain = true;
-	for (const uint8_t *at = in->at; at < quote; at++) {
+	const uint8_t *at = in->at;
+	while (quote - at >= 8 && pr_json_word_is_plain(at)) {
+		at += 8;
+	}
+	for (; at < quote; at++) {
 		plain &= (*at >= ' ') & (*at < 0x80) & (*at != '\\');
 	}
 	*out = rt_bytes_of(in->at, (size_t)(quote - in->at));

@@ -19,4 +19,16 @@
  * cannot handle the text; the caller then uses jansson. */
 json_t *pr_json_flat_load(struct rt_bytes text);
 
+/* Returns true if all eight bytes are ASCII, and none is a control character, quote or backslash. A
+ * subtraction sets the high bit of a byte that is below its operand. */
+static inline bool pr_json_word_is_plain(const uint8_t *at)
+{
+	const uint64_t ones = UINT64_MAX / 255;
+	uint64_t word;
+	memcpy(&word, at, sizeof(word));
+	return ((word | (word - ones * ' ') | ((word ^ ones * '"') - ones) |
+			((word ^ ones * '\\') - ones)) &
+		       ones * 0x80) == 0;
+}
+
 #endif

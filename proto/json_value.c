@@ -1,6 +1,7 @@
 /* json_value.c - validates, hashes and normalizes JSON that has no descriptor. */
 #include "proto/json_value.h"
 
+#include "proto/json_flat.h"
 #include "proto/json_load.h"
 #include "proto/utf8.h"
 #include "runtime/base/assert.h"
@@ -74,24 +75,12 @@ static bool plain_take(struct plain *scan, const char *word)
 	return true;
 }
 
-/* Returns true if all eight bytes are ASCII, and none is a control character, quote or backslash. A
- * subtraction sets the high bit of a byte that is below its operand. */
-static bool plain_is_ordinary(const uint8_t *at)
-{
-	const uint64_t ones = UINT64_MAX / 255;
-	uint64_t word;
-	memcpy(&word, at, sizeof(word));
-	return ((word | (word - ones * ' ') | ((word ^ ones * '"') - ones) |
-			((word ^ ones * '\\') - ones)) &
-		       ones * 0x80) == 0;
-}
-
 /* Reads and hashes a string, starting after its opening quote. */
 static bool plain_text(struct plain *scan, uint64_t *hash)
 {
 	const uint8_t *begin = scan->at, *at = begin;
 	unsigned bits = 0;
-	while (scan->end - at >= 8 && plain_is_ordinary(at)) {
+	while (scan->end - at >= 8 && pr_json_word_is_plain(at)) {
 		at += 8;
 	}
 	while (at < scan->end && *at != '"' && *at != '\\' && *at >= ' ') {

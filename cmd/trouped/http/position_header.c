@@ -13,18 +13,21 @@
  * the sequence number in TYPE|ID:SEQ. */
 static bool xposition_is_plain(uint8_t byte)
 {
-	return byte > ' ' && byte < 0x7f && strchr("%,:\"\\", byte) == NULL;
+	return byte > ' ' && byte < 0x7f && byte != '%' && byte != ',' && byte != ':' &&
+	       byte != '"' && byte != '\\';
 }
 
 static void xposition_add_name(struct pr_buffer *out, struct rt_bytes name)
 {
+	size_t added = 0;
 	for (size_t i = 0; i < name.size; i++) {
-		if (xposition_is_plain(name.data[i])) {
-			pr_buffer_add(out, (const char *)&name.data[i], 1);
-		} else {
+		if (!xposition_is_plain(name.data[i])) {
+			pr_buffer_add(out, (const char *)name.data + added, i - added);
 			pr_buffer_printf(out, "%%%02X", name.data[i]);
+			added = i + 1;
 		}
 	}
+	pr_buffer_add(out, (const char *)name.data + added, name.size - added);
 }
 
 void td_position_write(

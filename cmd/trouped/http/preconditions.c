@@ -3,7 +3,6 @@
 #include "cmd/trouped/http/preconditions.h"
 
 #include <pthread.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -28,7 +27,11 @@ static void preconditions_hash_key(struct td_request *request, const char *metho
 	size_t size = sizeof(*words) + strlen(method) + strlen(path) + strlen(key) + 3;
 	char *text = RT_MUST(rt_arena_alloc(&request->arena, size));
 	memset(text, 0, sizeof(*words));
-	snprintf(text + sizeof(*words), size - sizeof(*words), "%s %s %s", method, path, key);
+	char *at = stpcpy(text + sizeof(*words), method);
+	*at++ = ' ';
+	at = stpcpy(at, path);
+	*at++ = ' ';
+	(void)stpcpy(at, key);
 	words[0] = rt_hash(text, size);
 	memcpy(text, words, sizeof(*words));
 	words[1] = rt_hash(text, size);

@@ -129,13 +129,15 @@ static bool response_head(struct td_request *request, struct pr_buffer *head_tex
 	return !empty && !request->is_head;
 }
 
-/* Remembers the Idempotency-Key of a completed write, even if its client has disconnected. */
+/* Remembers the Idempotency-Key of a completed write, even if its client has disconnected.
+ * Built-in routes leave it to the entity to detect a reused key. */
 static void response_note_key(struct td_request *request)
 {
 	const struct td_preconditions *preconditions = &request->preconditions;
-	if (preconditions->keyed &&
+	const struct td_route *route = request->match.route;
+	if (preconditions->keyed && route != NULL && route->builtin == NULL &&
 		(preconditions->done > 0 ||
-			(request->http.status < 300 && request->match.route->upload != NULL))) {
+			(request->http.status < 300 && route->upload != NULL))) {
 		td_idempotency_put(request);
 	}
 }

@@ -15,6 +15,8 @@
 struct td_router {
 	struct td_route routes[ROUTES_MAX];
 	uint32_t count;
+	/* For each number of segments, how many routes have fewer. A search skips those. */
+	uint32_t shorter[TD_PATH_SEGMENTS + 2];
 	/* copies of the routes' paths; each route's `segments` point into them */
 	char *words[ROUTES_MAX];
 };
@@ -126,6 +128,9 @@ rt_err td_router_add(
 	}
 	memmove(&routes[at + 1], &routes[at], (router->count - at) * sizeof(*routes));
 	routes[at] = added;
+	for (uint32_t i = added.segment_count + 1; i < TD_PATH_SEGMENTS + 2; i++) {
+		router->shorter[i]++;
+	}
 	router->words[router->count++] = words;
 	return RT_OK;
 }
@@ -195,7 +200,8 @@ static bool router_fits(const struct td_route *route, const char *const *segment
 	}
 	for (uint32_t i = 0; i < count; i++) {
 		const char *word = route->segments[i];
-		if (word == NULL ? segments[i][0] == '\0' : strcmp(word, segments[i]) != 0) {
+		if (word == NULL ? segments[i][0] == '\0'
+				 : word[0] != segments[i][0] || strcmp(word, segments[i]) != 0) {
 			return false;
 		}
 	}
@@ -223,12 +229,18 @@ void td_router_find(const struct td_router *router, const struct td_route *after
 		return;
 	}
 	method = strcmp(method, "HEAD") == 0 ? "GET" : method;
-	uint32_t first = after == NULL ? 0 : (uint32_t)(after - router->routes) + 1;
+	uint32_t first =
+		after == NULL ? router->shorter[count] : (uint32_t)(after - router->routes) + 1;
 	for (uint32_t i = first; i < router->count && out->route == NULL; i++) {
 		const struct td_route *route = &router->routes[i];
-		if (router_fits(route, segments, count)) {
-			router_allow(out, route->route->method);
-			out->route = strcmp(route->route->method, method) == 0 ? route : NULL;
+		if (router_fits(route, segments, count) &&
+			strcmp(route->route->method, method) == 0) {
+			out->route = route;
+		}
+	}
+	for (uint32_t i = first; i < router->count && out->route == NULL; i++) {
+		if (router_fits(&router->routes[i], segments, count)) {
+			router_allow(out, router->routes[i].route->method);
 		}
 	}
 	uint32_t names = 0;

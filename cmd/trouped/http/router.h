@@ -85,8 +85,8 @@ struct td_route_match {
 	const struct td_route *route; /* the matching route, or NULL */
 	const char *path[TD_PATH_NAMES];
 	bool malformed; /* The request's path could not be decoded. */
-	/* The methods that this path supports, as the value of an Allow header. Empty if no route
-	 * has this path. */
+	/* If `route` is NULL: the methods that this path supports, as the value of an Allow header.
+	 * Empty if no route has this path. */
 	char allow[48];
 };
 /* Finds the route for a request and fills *out. `path` is still percent-encoded and has no query

@@ -169,6 +169,9 @@ void td_v1_respond_refused(struct td_request *request, struct rt_bytes error, st
 void td_v1_add_accepted(
 	struct pr_buffer *text, uint64_t seq, uint32_t events, struct rt_bytes reply)
 {
-	pr_buffer_printf(text, "{\"sequenceNr\":%" PRIu64 ",\"events\":%u", seq, events);
+	pr_buffer_str(text, "{\"sequenceNr\":");
+	pr_buffer_number(text, seq);
+	pr_buffer_str(text, ",\"events\":");
+	pr_buffer_number(text, events);
 	v1_end_with_reply(text, reply);
 }
