@@ -71,6 +71,17 @@ void td_v1_status(struct td_request *request);
 /* Handles a feed request that has the parameter `shard`. `read` holds the other parameters. */
 void td_v1_feed_seek(struct td_request *request, Troupe__ReadFeed read);
 
+/* ---- parts.c ---- */
+/* Splits the body, {"parts":[...]}, into the JSON texts of its commands, and returns their number.
+ * `out` must hold `most` texts. Returns 0, and responds with 400, if the body is malformed or does
+ * not have `least` to `most` commands. */
+uint32_t td_parts_split(
+	struct td_request *request, uint32_t least, uint32_t most, struct rt_bytes *out);
+/* Parses the text at `index` of td_parts_split's result. *out borrows from the request. Returns
+ * false, and responds with 400, if the command is malformed. */
+bool td_parts_read(
+	struct td_request *request, struct rt_bytes members, uint32_t index, struct pr_call *out);
+
 /* ---- together.c ---- */
 void td_v1_together(struct td_request *request);
 /* Converts the result of td_v1_together's call, success or failure, to the HTTP response. */
