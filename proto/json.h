@@ -52,20 +52,37 @@ void pr_json_bytes(struct pr_buffer *out, const char *name, struct rt_bytes valu
  * with '[' or ','. */
 void pr_json_item(struct pr_buffer *out, struct rt_bytes value);
 
+/* Returns the index of the quote that closes the string whose opening quote is at index `begin`, or
+ * json.size if there is none. A quote after an odd number of backslashes is escaped. */
+static inline size_t pr_json_string_end(struct rt_bytes json, size_t begin)
+{
+	const uint8_t *quote = json.data + begin, *end = json.data + json.size;
+	while ((quote = memchr(quote + 1, '"', (size_t)(end - quote - 1))) != NULL) {
+		const uint8_t *backslashes = quote;
+		while (backslashes[-1] == '\\') {
+			backslashes--;
+		}
+		if ((quote - backslashes) % 2 == 0) {
+			return (size_t)(quote - json.data);
+		}
+	}
+	return json.size;
+}
+
 /* Returns the size of the member or list item at the start of well-formed JSON text: the bytes
  * before the comma or '}' that ends it, or all bytes if there is none. */
 static inline size_t pr_json_part_size(struct rt_bytes json)
 {
-	bool quoted = false;
 	int depth = 0;
 	for (size_t at = 0; at < json.size; at++) {
 		uint8_t c = json.data[at];
-		if (!quoted && depth <= 0 && (c == ',' || c == '}')) {
+		if (c == '"') {
+			at = pr_json_string_end(json, at);
+		} else if (depth <= 0 && (c == ',' || c == '}')) {
 			return at;
+		} else {
+			depth += (c == '{' || c == '[') - (c == '}' || c == ']');
 		}
-		quoted ^= c == '"';
-		depth += quoted ? 0 : (c == '{' || c == '[') - (c == '}' || c == ']');
-		at += quoted && c == '\\';
 	}
 	return json.size;
 }

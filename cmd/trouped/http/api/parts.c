@@ -42,17 +42,10 @@ static struct rt_bytes parts_take_item(struct rt_bytes *rest)
  * Only a string with escapes goes through jansson, which costs more than a command. */
 static struct rt_bytes parts_take_string(struct td_request *request, struct rt_bytes *rest)
 {
-	size_t end = 1;
-	bool escapes = false;
-	for (; rest->data[end] != '"'; end++) {
-		if (rest->data[end] == '\\') {
-			escapes = true;
-			end++;
-		}
-	}
+	const size_t end = pr_json_string_end(*rest, 0);
 	struct rt_bytes value = rt_bytes_of(rest->data + 1, end - 1);
 	json_t *decoded = NULL;
-	if (escapes) {
+	if (memchr(value.data, '\\', value.size) != NULL) {
 		decoded = RT_MUST(json_loadb(
 			(const char *)rest->data, end + 1, JSON_DECODE_ANY | JSON_ALLOW_NUL, NULL));
 		value = rt_bytes_of(json_string_value(decoded), json_string_length(decoded));
