@@ -165,7 +165,7 @@ class Table(unittest.TestCase):
             new = b'{"name":"x","rule":"every 1d","entity":"account/bob","command":"Open"}'
             return Door(method, path + asks, row, ("timers", "command account/bob Open")[:len(row.rights)],
                         new if path.endswith("add") else None)
-        if path == "/v1/together":
+        if path in ("/v1/together", "/v1/batch"):
             parts = [{"type": "account", "id": id, "command": "Deposit", "payload": {"amount": 1}}
                      for id in ("ann", "bob")]
             return Door(method, path, row, ("command account/* Deposit",), json.dumps({"parts": parts}).encode())

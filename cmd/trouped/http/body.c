@@ -88,11 +88,9 @@ void td_body_begin(struct td_request *request)
 	}
 }
 
-static void body_keep(struct td_request *request, const char *data, size_t size)
+bool td_body_reserve(struct td_request *request, size_t size)
 {
-	if (request->body.text.size + size > TD_BODY_MAX) {
-		td_body_too_large(request, 0, TD_BODY_MAX);
-	} else if (request->server->body_bytes + size > TD_HELD_MAX) {
+	if (request->server->body_bytes + size > TD_HELD_MAX) {
 		troupe_http_header(&request->http, "Retry-After", "1");
 		troupe_http_fail(&request->http, 503,
 			"too many request bodies are in flight: this node buffers at most %" PRIu64
@@ -103,6 +101,16 @@ static void body_keep(struct td_request *request, const char *data, size_t size)
 	} else {
 		request->server->body_bytes += size;
 		request->body.held += size;
+		return true;
+	}
+	return false;
+}
+
+static void body_keep(struct td_request *request, const char *data, size_t size)
+{
+	if (request->body.text.size + size > TD_BODY_MAX) {
+		td_body_too_large(request, 0, TD_BODY_MAX);
+	} else if (td_body_reserve(request, size)) {
 		pr_buffer_add(&request->body.text, data, size);
 	}
 }

@@ -18,6 +18,9 @@ void td_body_too_large(struct td_request *request, uint64_t sent, uint64_t limit
 /* Prepares to receive the body, once the header is parsed and the route is found. If the body is
  * unacceptable, the error response is sent after the body has been read. */
 void td_body_begin(struct td_request *request);
+/* Counts `size` bytes against the memory for bodies until the request ends. Returns false, and
+ * responds with 503 or 429, if the node or the token has too little left. */
+RT_NODISCARD bool td_body_reserve(struct td_request *request, size_t size);
 /* Consumes a piece of the body. Returns false if an error response must be sent now, because the
  * rest of the body may be endless. */
 RT_NODISCARD bool td_body_feed(struct td_request *request, const char *data, size_t size);

@@ -99,10 +99,14 @@ void td_http_loop_init(struct td_net_loop *base);
 void td_http_loop_clear(struct td_net_loop *base);
 
 /* Authorizes request->call, whose `in` the caller has filled, and submits it with a deadline of
- * within_ms from now. All calls to the node go through here. The result is posted to the
- * connection's thread later, which calls td_request_answered. If `own` is true, the call runs with
- * the server's own permissions, and its response must not be shown to the client. */
+ * within_ms from now. The result is posted to the connection's thread later, which calls
+ * td_request_answered. If `own` is true, the call runs with the server's own permissions, and its
+ * response must not be shown to the client. */
 void td_http_submit_call(struct td_request *request, uint32_t within_ms, bool own);
+/* Like td_http_submit_call, for one or more calls that are zeroed except for `in`. Authorizes each
+ * call by itself, and submits them in order. td_request_answered runs once, when all have
+ * completed, and finds them in request->batch. */
+void td_http_submit_batch(struct td_request *request, struct ac_call *calls, uint32_t count);
 /* Puts the request into TD_CALLING, and prepares request->call as a handle for an asynchronous
  * result, without submitting it. The component that receives it must run its `done` exactly once,
  * from any thread. */

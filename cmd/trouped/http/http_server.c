@@ -27,6 +27,15 @@ static bool http_server_needs_accept_loop(const struct td_request *request)
 	return request->conn->light_requests == 0 || request->server->net.stopping;
 }
 
+static size_t http_server_result_bytes(const struct td_request *request)
+{
+	size_t size = request->call.out.payload.size;
+	for (uint32_t i = 0; i < request->batch.count; i++) {
+		size += request->batch.calls[i].out.payload.size;
+	}
+	return size;
+}
+
 /* Runs the request's next step if its connection is served on this thread. Otherwise posts the
  * request to the connection again, to run once the connection has finished moving or closing. */
 static void http_server_deliver(struct rt_thread *here, struct rt_post *post)
@@ -38,7 +47,7 @@ static void http_server_deliver(struct rt_thread *here, struct rt_post *post)
 		td_net_post(&conn->base, post);
 		return;
 	}
-	if (request->stream != NULL || request->call.out.payload.size > TD_LIGHT_BYTES) {
+	if (request->stream != NULL || http_server_result_bytes(request) > TD_LIGHT_BYTES) {
 		conn->light_requests = 0;
 	}
 	if (!td_net_loop_accepts(&loop->base) && http_server_needs_accept_loop(request)) {
@@ -52,7 +61,7 @@ static void http_server_deliver(struct rt_thread *here, struct rt_post *post)
 	td_http_conn_continue(conn);
 }
 
-/* The `done` callback of all calls. Runs on any thread, possibly inside td_http_submit_call. */
+/* The `done` callback of request->call. Runs on any thread, possibly inside td_http_submit_call. */
 static void http_server_finished(struct ac_call *call)
 {
 	struct td_request *request = call->owner;
@@ -93,20 +102,58 @@ static bool http_server_forward(const struct td_client *client, struct ac_call *
 	return true;
 }
 
-static void http_server_pass_on(struct td_http_server *server, struct ac_call *call)
+/* Authorizes a call. Returns the call to submit, or NULL, as td_auth_admit does. */
+static struct ac_call *http_server_admit(struct td_request *request, struct ac_call *call, bool own)
 {
-	const struct td_http_server_options *options = &server->options;
-	if (options->node != NULL && ac_call_server(call) != AC_BY_VIEWS) {
-		call->next = NULL;
-		sh_node_submit(options->node, call);
-	} else if (!http_server_forward(&options->client, call)) {
-		options->views.take(options->views.arg, call);
+	struct td_http_server *server = request->server;
+	if (server->net.stopping) {
+		call->out.retry_after_ms = 1000;
+		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE, "the node is shutting down");
+	} else if (call->in.kind == TROUPE__KIND__KIND_COMMAND &&
+		   !request->identity.trusted_origin) {
+		/* Prevents CSRF: a route may write on a GET, which any web page can trigger. */
+		ac_call_fail(call, TROUPE__CODE__CODE_FORBIDDEN, TD_NOT_OUR_PAGE);
+	} else if (call->in.kind == TROUPE__KIND__KIND_COMMAND && request->cors.foreign &&
+		   request->identity.caller.principal == NULL) {
+		ac_call_fail(call, TROUPE__CODE__CODE_FORBIDDEN,
+			"a link on a page of another origin may not send a command; see "
+			"--allowed-origins");
+	} else {
+		call = td_auth_admit(server->options.auth,
+			own ? &server->internal_caller : &request->identity.caller, call);
+		request->identity.caller.prepaid &= own;
+		return call;
+	}
+	call->done(call);
+	return NULL;
+}
+
+/* Authorizes and submits the calls. All calls of requests go through here. Those for the node go as
+ * one list, which keeps their order and wakes each shard thread once. */
+static void http_server_submit(
+	struct td_request *request, struct ac_call *calls, uint32_t count, bool own)
+{
+	const struct td_http_server_options *options = &request->server->options;
+	struct ac_calls for_node = {0};
+	request->called_ns = own ? 0 : td_http_loop_of(request->conn)->now_ns;
+	for (uint32_t i = 0; i < count; i++) {
+		struct ac_call *call = http_server_admit(request, &calls[i], own);
+		if (call == NULL) {
+			continue;
+		}
+		if (options->node != NULL && ac_call_server(call) != AC_BY_VIEWS) {
+			ac_calls_add(&for_node, call);
+		} else if (!http_server_forward(&options->client, call)) {
+			options->views.take(options->views.arg, call);
+		}
+	}
+	if (for_node.first != NULL) {
+		sh_node_submit(options->node, for_node.first);
 	}
 }
 
 void td_http_submit_call(struct td_request *request, uint32_t within_ms, bool own)
 {
-	struct td_http_server *server = request->server;
 	struct ac_call *call = &request->call;
 	request->state = TD_CALLING;
 	call->deadline_ms = rt_clock_now_ms() + within_ms;
@@ -116,30 +163,30 @@ void td_http_submit_call(struct td_request *request, uint32_t within_ms, bool ow
 	call->heap = NULL;
 	call->out = (struct pr_answer){0};
 	call->auth.limited = false;
-	request->called_ns = own ? 0 : td_http_loop_of(request->conn)->now_ns;
-	if (server->net.stopping) {
-		call->out.retry_after_ms = 1000;
-		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE, "the node is shutting down");
-		http_server_finished(call);
-	} else if (call->in.kind == TROUPE__KIND__KIND_COMMAND &&
-		   !request->identity.trusted_origin) {
-		/* Prevents CSRF: a route may write on a GET, which any web page can trigger. */
-		ac_call_fail(call, TROUPE__CODE__CODE_FORBIDDEN, TD_NOT_OUR_PAGE);
-		http_server_finished(call);
-	} else if (call->in.kind == TROUPE__KIND__KIND_COMMAND && request->cors.foreign &&
-		   request->identity.caller.principal == NULL) {
-		ac_call_fail(call, TROUPE__CODE__CODE_FORBIDDEN,
-			"a link on a page of another origin may not send a command; see "
-			"--allowed-origins");
-		http_server_finished(call);
-	} else {
-		call = td_auth_admit(server->options.auth,
-			own ? &server->internal_caller : &request->identity.caller, call);
-		request->identity.caller.prepaid &= own;
-		if (call != NULL) {
-			http_server_pass_on(server, call);
-		}
+	http_server_submit(request, call, 1, own);
+}
+
+/* The `done` callback of a batch's calls. Runs on any thread. */
+static void http_server_part_finished(struct ac_call *call)
+{
+	struct td_request *request = call->owner;
+	if (atomic_fetch_sub(&request->batch.in_flight, 1) == 1) {
+		http_server_finished(&request->call);
 	}
+}
+
+void td_http_submit_batch(struct td_request *request, struct ac_call *calls, uint32_t count)
+{
+	const uint64_t deadline_ms = rt_clock_now_ms() + TD_DEADLINE_MS;
+	(void)td_http_deferred_call(request);
+	request->batch =
+		(struct td_request_batch){.calls = calls, .count = count, .in_flight = count};
+	for (uint32_t i = 0; i < count; i++) {
+		calls[i].deadline_ms = deadline_ms;
+		calls[i].done = http_server_part_finished;
+		calls[i].owner = request;
+	}
+	http_server_submit(request, calls, count, false);
 }
 
 /* ---- loops ---- */
@@ -204,6 +251,22 @@ static rt_err add_applications(struct td_http_server *server, struct rt_errinfo 
 	return RT_OK;
 }
 
+/* Returns RT_E_EXISTS if an application's route takes the built-in route's place. */
+static rt_err add_builtin(
+	struct td_router *router, const struct td_builtin_route *builtin, struct rt_errinfo *info)
+{
+	const struct td_route given = {.route = &builtin->route, .builtin = builtin};
+	struct td_route_match match = {0};
+	if (builtin->yields_to_patterns) {
+		struct rt_arena arena;
+		rt_arena_init(&arena, 0, 0);
+		td_router_find(
+			router, NULL, given.route->method, given.route->path, &arena, &match);
+		rt_arena_done(&arena);
+	}
+	return match.route != NULL ? RT_E_EXISTS : td_router_add(router, &given, info);
+}
+
 static rt_err add_routes(struct td_http_server *server, struct rt_errinfo *info)
 {
 	RT_TRY(td_groups_read(server->options.routes, &server->groups, info));
@@ -218,9 +281,8 @@ static rt_err add_routes(struct td_http_server *server, struct rt_errinfo *info)
 	}
 	for (const struct td_builtin_route *builtin = td_builtin_routes;
 		builtin->route.method != NULL; builtin++) {
-		const struct td_route given = {.route = &builtin->route, .builtin = builtin};
 		rt_err err = (server->groups & builtin->group) == builtin->group
-				     ? td_router_add(server->router, &given, info)
+				     ? add_builtin(server->router, builtin, info)
 				     : RT_OK;
 		if (err == RT_E_EXISTS && builtin->group == TD_GROUP_PAGES) {
 			rt_log(RT_LOG_WARN, "http",

@@ -93,9 +93,11 @@ rt_err td_http_metrics_start(struct td_http_server *server, struct rt_errinfo *i
 void td_http_metrics_count_call(struct td_request *request)
 {
 	const struct td_http_loop *loop = td_http_loop_of(request->conn);
+	const struct td_request_batch *batch = &request->batch;
 	if (request->called_ns != 0) {
-		td_thread_counters_calls(loop->thread_counters, &request->call, 1,
-			loop->now_ns - request->called_ns);
+		td_thread_counters_calls(loop->thread_counters,
+			batch->count > 0 ? batch->calls : &request->call,
+			batch->count > 0 ? batch->count : 1, loop->now_ns - request->called_ns);
 	}
 	request->called_ns = 0;
 }

@@ -138,8 +138,10 @@ bool td_preconditions_reject_unsupported(struct td_request *request)
 		return false;
 	}
 	ac_exchange_invalid(&request->http, preconditions->is_new ? "If-None-Match" : "If-Match",
-		"is not supported here: this path does not write to an entity, so there is no "
-		"sequence number");
+		route->builtin != NULL && route->builtin->takes_parts
+			? "is not supported here: give each command the field \"expected\""
+			: "is not supported here: this path does not write to an entity, so there "
+			  "is no sequence number");
 	return true;
 }
 

@@ -129,6 +129,18 @@ static void request_expect_in_parts(struct td_request *request)
 	rt_bytes_free(packed);
 }
 
+void td_request_fill_command(
+	const struct td_request *request, struct rt_bytes command_id, struct pr_call *in)
+{
+	in->kind = TROUPE__KIND__KIND_COMMAND;
+	in->command_id = command_id;
+	in->content = content_of(request);
+	in->made = !request->preconditions.keyed;
+	in->depends_on = request->positions.depends_on;
+	in->metadata = request_metadata(request);
+	in->trace = request->tracing.trace;
+}
+
 static void request_call(struct td_request *request, uint32_t kind)
 {
 	const struct troupe_http *http = &request->http;
@@ -146,11 +158,8 @@ static void request_call(struct td_request *request, uint32_t kind)
 				       : td_preconditions_expected(&request->preconditions);
 		request->preconditions.asked = true;
 		request->command_id[16] = (uint8_t)request->in.step;
-		in->command_id = rt_bytes_of(request->command_id, sizeof(request->command_id));
-		in->content = content_of(request);
-		in->made = !request->preconditions.keyed;
-		in->depends_on = request->positions.depends_on;
-		in->metadata = request_metadata(request);
+		td_request_fill_command(
+			request, rt_bytes_of(request->command_id, sizeof(request->command_id)), in);
 		request_expect_in_parts(request);
 	} else if (kind == TROUPE__KIND__KIND_QUERY && request->match.route->builtin != NULL) {
 		/* A query takes no metadata. Pass it on anyway, so that the node rejects it. An
@@ -324,6 +333,9 @@ void td_request_answered(struct td_request *request)
 	if (request->stream != NULL) {
 		td_sse_answered(request);
 		request->state = TD_ANSWERED;
+	} else if (request->batch.count > 0) {
+		td_v1_batch_answered(request);
+		request->state = TD_ANSWERED;
 	} else if (request_retry_if_match(request)) {
 		return;
 	} else if (request->match.route->builtin != NULL &&
@@ -424,6 +436,7 @@ struct td_request *td_request_new(struct td_http_conn *conn)
 	request->positions.lookups = 0;
 	request->body.size = 0;
 	request->body.too_large = false;
+	request->batch.count = 0;
 	request->kind = 0;
 	request->content = 0;
 	request->parked = 0;

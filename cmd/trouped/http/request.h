@@ -8,7 +8,7 @@
  * allocated even if the connection closes.
  *
  * Threads: the thread of the request's connection, which may move while the request is in flight.
- *          `call` belongs to the node while the request is CALLING.
+ *          `call` and the calls of `batch` belong to the node while the request is CALLING.
  * Memory:  everything that lives as long as the request is in its arena. Request structs are
  *          reused.
  */
@@ -88,6 +88,13 @@ struct td_request_trace {
 	bool tls;
 };
 
+/* The calls that a request makes at the same time; see td_http_submit_batch. */
+struct td_request_batch {
+	struct ac_call *calls;
+	uint32_t count; /* 0 unless the request has submitted a batch */
+	_Atomic uint32_t in_flight;
+};
+
 struct td_request {
 	struct td_request *next; /* in the free list */
 	struct td_http_server *server;
@@ -122,6 +129,7 @@ struct td_request {
 	uint8_t command_id[17];
 
 	struct ac_call call;
+	struct td_request_batch batch;
 	struct rt_post post; /* carries the completed call to the connection's thread */
 	struct td_preconditions preconditions;
 	/* A hash of the request's content, to detect an Idempotency-Key that is reused for
@@ -177,6 +185,9 @@ void td_limits_reject_share(struct td_request *request, const char *what);
 void td_request_answered(struct td_request *request);
 void td_request_free(struct td_request *request);
 
+/* Makes *in a command with the given id, and with the request's metadata, causes and trace. */
+void td_request_fill_command(
+	const struct td_request *request, struct rt_bytes command_id, struct pr_call *in);
 /* Sets an error response, unless the request already has a response. */
 void td_request_fail(struct td_request *request, int status, const char *text);
 /* Returns true if the client asks for server-sent events. */

@@ -336,7 +336,7 @@ static bool request_is_light(const struct td_request *request)
 		return false;
 	}
 	return route->builtin == NULL || route->builtin->handle == td_v1_command ||
-	       route->builtin->handle == td_v1_query || route->builtin->handle == td_v1_together;
+	       route->builtin->handle == td_v1_query || route->builtin->takes_parts;
 }
 
 /* Admits a light request (one cheap enough for a shard thread) on the current thread. Any other

@@ -9,7 +9,7 @@
 #include "runtime/base/assert.h"
 #include "runtime/base/search.h"
 
-#define ROUTES_MAX 332u /* including the built-in routes */
+#define ROUTES_MAX 333u /* including the built-in routes */
 
 /* The routes are sorted, more specific ones first. */
 struct td_router {

@@ -43,12 +43,15 @@ struct td_builtin_route {
 	bool any_parameters;
 	/* The request body is a JSON object with the fields of a command. */
 	bool takes_fields;
+	bool takes_parts; /* The request body is a list of commands (api/parts.c). */
 	/* The enum td_group by which --routes enables this route. */
 	uint8_t group;
 	bool open; /* The route can be called without a token. */
 	/* If true, an application's route with the same method and path replaces this built-in
 	 * route, since the application may have used the path before Troupe did. */
 	bool yields;
+	/* With `yields`: so does an application's route that matches the path by a {name}. */
+	bool yields_to_patterns;
 	/* A newer route replaces this one, which is kept for existing clients. */
 	bool deprecated;
 };

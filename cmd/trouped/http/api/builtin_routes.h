@@ -82,6 +82,11 @@ uint32_t td_parts_split(
 bool td_parts_read(
 	struct td_request *request, struct rt_bytes members, uint32_t index, struct pr_call *out);
 
+/* ---- batch.c ---- */
+void td_v1_batch(struct td_request *request);
+/* Converts the results of request->batch to the HTTP response, and frees them. */
+void td_v1_batch_answered(struct td_request *request);
+
 /* ---- together.c ---- */
 void td_v1_together(struct td_request *request);
 /* Converts the result of td_v1_together's call, success or failure, to the HTTP response. */

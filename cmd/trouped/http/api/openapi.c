@@ -50,6 +50,12 @@ static const char guarded[] =
 #define OBJECT  "{\"type\":\"object\"}"
 #define OBJECTS "{\"type\":\"array\",\"items\":" OBJECT "}"
 #define INT64   "\"type\":\"integer\",\"format\":\"int64\""
+#define PARTS(least, most) \
+	"{\"type\":\"object\",\"required\":[\"parts\"],\"properties\":{\"parts\":{" \
+	"\"type\":\"array\",\"minItems\":" least ",\"maxItems\":" most ",\"items\":{" \
+	"\"type\":\"object\",\"required\":[\"type\",\"id\",\"command\"],\"properties\":{" \
+	"\"type\":" STRING ",\"id\":" STRING ",\"command\":" STRING ",\"payload\":" OBJECT "," \
+	"\"expected\":{" INT64 "}}}}}}"
 static const char builtin_schemas[] =
 	"\"NewSchedule\":{\"type\":\"object\","
 		"\"required\":[\"name\",\"rule\",\"entity\",\"command\"],"
@@ -64,11 +70,15 @@ static const char builtin_schemas[] =
 	"\"Accepted\":{\"type\":\"object\",\"required\":[\"sequenceNr\",\"events\",\"reply\"],"
 		"\"properties\":{\"sequenceNr\":" REF("Integer64") ",\"events\":{" INT64 "},"
 		"\"reply\":" OBJECT "}},\n"
-	"\"Together\":{\"type\":\"object\",\"required\":[\"parts\"],\"properties\":{\"parts\":{"
-		"\"type\":\"array\",\"minItems\":2,\"maxItems\":8,\"items\":{\"type\":\"object\","
-		"\"required\":[\"type\",\"id\",\"command\"],\"properties\":{\"type\":" STRING ","
-		"\"id\":" STRING ",\"command\":" STRING ",\"payload\":" OBJECT ","
-		"\"expected\":{" INT64 "}}}}}},\n"
+	"\"Together\":" PARTS("2", "8") ",\n"
+	"\"v1.Batch\":" PARTS("1", "100") ",\n"
+	"\"v1.BatchResults\":{\"type\":\"object\",\"required\":[\"parts\",\"failed\"],"
+		"\"properties\":{\"failed\":{" INT64 "},\"parts\":{\"type\":\"array\",\"items\":{"
+		"\"type\":\"object\",\"required\":[\"status\"],\"properties\":{"
+		"\"status\":{" INT64 "},\"sequenceNr\":" REF("Integer64") ",\"events\":{" INT64 "},"
+		"\"reply\":" OBJECT ",\"position\":" STRING ",\"replayed\":{\"type\":\"boolean\"},"
+		"\"error\":" STRING ",\"field\":" STRING ",\"message\":" STRING ","
+		"\"retryAfter\":{" INT64 "}}}}}},\n"
 	"\"AllAccepted\":{\"type\":\"object\",\"required\":[\"parts\"],\"properties\":{"
 		"\"parts\":{\"type\":\"array\",\"items\":" REF("Accepted") "}}},\n"
 	"\"Events\":{\"type\":\"object\",\"required\":[\"events\",\"more\"],"
@@ -149,17 +159,22 @@ static void add_parameters(struct pr_buffer *out, const struct td_route *at, con
 			"\"schema\":{\"type\":\"object\",\"additionalProperties\":" STRING "}},");
 	}
 	bool orders = at->builtin != NULL && !openapi_reads(route) && !at->builtin->takes_fields &&
-		      at->builtin->handle != td_v1_together;
+		      !at->builtin->takes_parts;
 	if (orders) {
 		/* An operator's action takes none of the headers below, such as Idempotency-Key. */
 		out->size -= out->data[out->size - 1] == ',' ? 1 : 0;
 		pr_buffer_str(out, "]");
 		return;
 	}
-	pr_buffer_str(out, openapi_reads(route)
-				   ? HEADER("X-Position") "]"
-				   : HEADER("Idempotency-Key") "," HEADER("If-Match") "," HEADER(
-					     "X-Depends-On") "," HEADER("Troupe-Metadata") "]");
+	if (openapi_reads(route)) {
+		pr_buffer_str(out, HEADER("X-Position") "]");
+		return;
+	}
+	pr_buffer_str(out, HEADER("Idempotency-Key") ",");
+	if (at->builtin == NULL || at->builtin->handle != td_v1_batch) {
+		pr_buffer_str(out, HEADER("If-Match") ",");
+	}
+	pr_buffer_str(out, HEADER("X-Depends-On") "," HEADER("Troupe-Metadata") "]");
 }
 
 static void add_files(struct pr_buffer *out, const char *const *part)
