@@ -47,9 +47,9 @@ class OverHttp:
             return sum(answer.payload["balance"] for at in range(0, ENTITIES, 500)
                        for answer in client.send_batch(calls[at:at + 500]))
 
-    def run(self, callers: int, seconds: float) -> Figures:
+    def run(self, callers: int, seconds: float, batch: int | None = None) -> Figures:
         """With idempotency keys, which Restate gets too and Pekko does not know."""
-        return self.deposits.run(callers, seconds, keys=True)
+        return self.deposits.run(callers, seconds, keys=True, batch=batch)
 
     def close(self) -> None:
         self.node.close()

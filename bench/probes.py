@@ -202,9 +202,12 @@ class Probes:
         return self._server("workers." + kind, lambda: workers.Served(data, kind, build=self.build).start_worker())
 
     def _http(self, rest: str) -> dict[str, float]:
-        data = os.path.join(self.folder, "http")
-        server = self._server("http", lambda: OverHttp(Node(data, "--http", "127.0.0.1:0", build=self.build)))
-        return server.run(int(rest), self.seconds)
+        """256: so many connections. 16x16: connections, and commands in each batch. Batches get a node of their own,
+        since they fill its store faster."""
+        callers, _, batch = rest.partition("x")
+        data = os.path.join(self.folder, name := "http" + batch)
+        server = self._server(name, lambda: OverHttp(Node(data, "--http", "127.0.0.1:0", build=self.build)))
+        return server.run(int(callers), self.seconds, int(batch) if batch else None)
 
     def _safe(self, rest: str) -> dict[str, float]:
         """With encryption and tokens, beside without."""

@@ -105,6 +105,13 @@ def _http() -> list[Row]:
             for peer in ("floor", "pekko", "restate") if peer != "floor" or name == "many"]
 
 
+def _http_batch() -> list[Row]:
+    """As many commands are in flight as in rpc.many."""
+    return [Row("http.batch", "HTTP, 16 connections, batches of 16", ("http.16x16", "value"), ("rpc.many256", "value"),
+                least=0.5, unit="cmd/s", peer_name="rpc.many"),
+            Row("http.batch.cpu", "server CPU per command", ("http.16x16", "server_us"), unit="us")]
+
+
 def _size() -> list[Row]:
     def row(name: str, text: str, probe: str, ours: str, base: str, base_name: str, least: float) -> Row:
         return Row(name, text, (probe, ours), (probe, base), least=least, unit="cmd/s", peer_name=base_name)
@@ -304,8 +311,8 @@ def _sagas() -> list[Row]:
             most=0.33, unit="us", peer_name="1 node")]
 
 
-ROWS = _idle() + _commands() + _together() + _http() + _workers() + _sagas() + _size() + _storage() + \
-    _replication() + _clusters() + _scale() + _membership() + _safety() + _schedules()
+ROWS = _idle() + _commands() + _together() + _http() + _http_batch() + _workers() + _sagas() + _size() + \
+    _storage() + _replication() + _clusters() + _scale() + _membership() + _safety() + _schedules()
 
 
 def chosen(words, before=False):
