@@ -149,6 +149,22 @@ def keeping(kind: Any) -> Model:
 
 
 class Commands(unittest.TestCase):
+    def test_a_model_of_scalars_is_validated_as_a_command_and_not_as_an_event(self) -> None:
+        class Count(BaseModel):
+            n: Annotated[int, Field(gt=0, alias="N"), AfterValidator(lambda n: n * 2)] = 1
+
+        class Counter(Aggregate):
+            @command
+            def add(self, body: Count) -> Count:
+                return body
+
+        counter = Model(Counter)
+        self.assertEqual(read_arguments(counter.handlers[0][b"Add"], b'{"N":3}')["body"].n, 6)
+        with self.assertRaisesRegex(Invalid, "N: .*greater than 0"):
+            read_arguments(counter.handlers[0][b"Add"], b'{"N":0}')
+        stored: Any = counter.by_class[Count].record(Count())[1]
+        self.assertEqual((stored.n, stored.model_fields_set), (1, {"n"}))
+
     def test_a_sole_model_is_the_payload_under_its_aliases(self) -> None:
         self.assertEqual(json.loads(Order.place(PLACE).payload), BODY)
         self.assertEqual(arguments("Place", BODY), {"order": PLACE})

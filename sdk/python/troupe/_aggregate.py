@@ -30,6 +30,7 @@ E = TypeVar("E", covariant=True)
 Id = Union[str, UUID, int]
 EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
 _parse_time = wire.parser([0] * 5)
+parse_ask = wire.parser([0, b"", b"", b"", wire.FIXED64, b""])
 
 
 def epoch_ms(time: datetime) -> int:
@@ -48,7 +49,7 @@ class Context:
         self.seq = seq
         """The sequence number of the entity's newest event. In `evolve`, that of the event being applied."""
         self._time: int | bytes = 0  # or the end of an Event of work.proto, which few aggregates need decoded
-        self._ask: list[Any] | None = None
+        self._ask: bytes | None = None  # the current Ask of work.proto, likewise
         self._random: Random | None = None
         self._size = self._grown = 0
 
@@ -76,10 +77,10 @@ class Context:
     @property
     def metadata(self) -> Mapping[str, str]:
         """The metadata that the current command was sent with. Raises `RuntimeError` outside a command."""
-        if self._ask is None or self._ask[0] != wire.COMMAND:
+        if self._ask is None or (ask := parse_ask(self._ask))[0] != wire.COMMAND:
             raise RuntimeError("only a command has metadata: put what evolve needs into the event, and what a query "
                                "needs into its parameters")
-        return MappingProxyType(_metadata.decode(self._ask[5]))
+        return MappingProxyType(_metadata.decode(ask[5]))
 
     @property
     def random(self) -> Random:
@@ -98,7 +99,7 @@ class Context:
     def _of_command(self, index: int) -> bytes:
         if self._ask is None:
             raise RuntimeError("only a command has command_id, random and uuid: put what evolve needs into the event")
-        return bytes(self._ask[index])
+        return bytes(parse_ask(self._ask)[index])
 
 
 def _unshared(default: Any, own: bool) -> Any:

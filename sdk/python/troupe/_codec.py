@@ -17,31 +17,13 @@ from typing import Annotated, Any, Final, Literal, NamedTuple, TypeVar, get_args
 
 from . import _hints as hints
 from . import _pydantic as pydantic
+from . import _unrolled as unrolled
 from ._custom import IN_USE, REGISTERED
 from ._digest import VOLATILE
 from ._errors import Invalid
 from ._scalars import FORMATS, SCALARS, Read, Write, dumps, expected, loads, quote
 
 _LISTS = {list: list, abc.Sequence: list, tuple: tuple, set: set, frozenset: frozenset}
-_INLINE = {
-    int: ("type($) is int and -2**53 <= $ <= 2**53", "{$}"),
-    str: ("type($) is str and $.isascii()", "{quote($)}"),
-    bool: ("type($) is bool", '{"true" if $ else "false"}'),
-}
-_UNROLLED = """
-def unrolled(v):
-    if not (type(v) is dict and {}):
-        return read(v)
-    try:
-        {}
-    except Invalid as error:
-        error.path = "." + name + error.path
-        raise
-    try:
-        return cls({})
-    except ValueError as error:
-        raise Invalid(str(error)) from error
-"""
 _INSTEAD: dict[Any, str] = {
     PurePath: "use Path or PurePosixPath", enum.Flag: "use a set of an Enum",
     (tuple, list, deque): "use a list, tuple or data class", dict: "use a plain dict, or a data class",
@@ -268,18 +250,6 @@ def _dict(key: Codec, item: Codec) -> Codec:
     return Codec(read, write, {**_holding(item, "map"), **keys}, f"dict[{key.layout},{item.layout}]")
 
 
-def _inlined(cls: type, members: list[Member], write: Write) -> Write:
-    """`write` as one expression, for ordinary values in a class of scalars. Most events and replies are that."""
-    tests, texts = ["type(v) is cls"], []
-    for member in members:
-        test, text = (code.replace("$", "v." + member.name) for code in _INLINE[member.hint])
-        tests.append(test)
-        texts.append(f'"{member.key}":{text}')
-    source = "lambda v: f'{{%s}}' if %s else write(v)" % (",".join(texts), " and ".join(tests))
-    inlined: Write = eval(source, {"cls": cls, "quote": quote, "write": write})
-    return inlined
-
-
 def _spelling(value: Any) -> Any:
     if isinstance(value, enum.Enum):
         return value.value if type(value.value) is str else value.name
@@ -304,22 +274,6 @@ def _instead(cls: Any) -> str:
         return ("use str, int, float, bool, bytes, Decimal, UUID, date, datetime, an Enum, a data class or a "
                 "collection, or call troupe.register_type")
     return "a class of your own needs @dataclass, Pydantic's BaseModel or troupe.register_type"
-
-
-def _unrolled(make: Any, members: list[Member], reads: dict[str, Read], read: Read) -> Read:
-    """`read` without a loop, for an object that has just these members."""
-    lines, tests = [], [f"len(v) == {len(members)}"]
-    for number, (name, hint) in enumerate((member.key, member.hint) for member in members):
-        if hint in (int, str, bool):
-            tests.append(_INLINE[hint][0].replace("$", f"(m{number} := v.get({name!r}))", 1).replace("$", f"m{number}"))
-        else:
-            tests.append(f"{name!r} in v")
-            lines.append(f"name = {name!r}; m{number} = reads[name](v[name])")
-    arguments = ", ".join(f"{member.name}=m{number}" for number, member in enumerate(members))
-    names = {"cls": make, "reads": reads, "read": read, "Invalid": Invalid}
-    exec(_UNROLLED.format(" and ".join(tests), "; ".join(lines) or "pass", arguments), names)
-    unrolled: Read = names["unrolled"]
-    return unrolled
 
 
 class Schema:
@@ -455,15 +409,17 @@ class Schema:
     def _model(self, cls: Any, where: str) -> Codec:
         if self._use is Use.INPUT:
             return _validated(cls, self._unvalidated.codec(cls, where))
-        members, make = members_of(cls), pydantic.constructor(cls)
+        members = members_of(cls)
+        make: Any = pydantic.Constructor(cls)
         if self._use is Use.STORED:
             pydantic.check_storable(cls)
             members = [one._replace(optional=one.default is not dataclasses.MISSING) for one in members]
         elif self._use is Use.UNVALIDATED:
             keys = {field.name: field.input_key for field in pydantic.fields_of(cls)}
 
-            def make(**values: Any) -> Any:
+            def renamed(**values: Any) -> Any:
                 return {keys[name]: value for name, value in values.items()}
+            make = dict if list(keys) == list(keys.values()) else renamed
         if not pydantic.is_root(cls):
             return self.record(cls.__name__, members, cls, make)
         root = self.codec(members[0].hint, f"{cls.__name__}.root")
@@ -568,9 +524,8 @@ class Schema:
                     if not (cls and pydantic.is_ours(member.default) and pydantic.validating_base(cls)):
                         self.misfits[f"{title}.{member.name}"] = member.default, error
             self.layouts.append(f"{codec.layout}.{member.key}:{inner.layout}")
-        codec = codec._replace(read=_unrolled(make, members, reads, read))
-        if cls and members and not omitted and all(
-                member.hint in (int, str, bool) and member.key.isidentifier() for member in members):
-            codec = codec._replace(write=_inlined(cls, members, write))
+        codec = codec._replace(read=unrolled.reader(make, members, reads, read))
+        if cls and not omitted:
+            codec = codec._replace(write=unrolled.writer(cls, members, [function for *_, function in writes], write))
         self._made[cls] = codec
         return codec

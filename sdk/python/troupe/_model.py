@@ -8,12 +8,13 @@ import os
 import re
 import sys
 import zlib
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from typing import Annotated, Any, NamedTuple, get_args, get_origin
 
 from . import _hints as hints
 from . import _pydantic as pydantic
 from . import _slips as slips
+from . import _unrolled as unrolled
 from . import _wire as wire
 from ._codec import Codec, Member, Schema, Use, members_of
 from ._constraints import Check, Constraints
@@ -23,7 +24,7 @@ from ._errors import Invalid, Unreadable
 from ._guard import Watch
 from ._personal import marks_of
 from ._review import Review
-from ._scalars import Read, loads, plain
+from ._scalars import Read, Write, dumps, loads, plain
 
 
 class EventOptions(NamedTuple):
@@ -40,11 +41,14 @@ class Handler:
     function: Any
     signature: inspect.Signature
     arguments: Codec
+    decode: Read  # a faster `arguments.decode`
     keys: list[str]  # of the payload
     reply: Codec | None
+    write_reply: Write
     check: Check | None  # of the arguments
     may_return_none: bool
     needs_reply: bool
+    is_query: bool
     exists: bool | None = None  # True: the entity must have events; False: it must have none
     alone: bool = True  # False: it may only be a part of `together`
     # The rest is set by the review.
@@ -71,8 +75,12 @@ def packed_tags(tags: Iterable[str]) -> bytes:
     return b"".join([wire.blob(4, tag) for tag in encoded])
 
 
-def _has_only(cls: Any, *types: type) -> bool:
-    return dataclasses.is_dataclass(cls) and all(member.hint in types for member in members_of(cls))
+def _has_fixed_size(hint: Any, outer: tuple[Any, ...] = ()) -> bool:
+    """Whether the hint is a number, a bool, or a class with only such fields at any depth."""
+    if hint in (int, float, bool):
+        return True
+    return (isinstance(hint, type) and hints.is_record(hint) and hint not in REGISTERED and hint not in outer
+            and all(_has_fixed_size(member.hint, (*outer, hint)) for member in members_of(hint)))
 
 
 def _undeclared(owner: object, name: str) -> Invalid:
@@ -111,14 +119,28 @@ class EventType:
         self.personal = marks_of(cls, self.name, range(self.oldest, self.version + 1), options.personal)
         self.tags = options.tags
         self.tags_of = options.tags if callable(options.tags) else None
-        # An Event of work.proto, up to the length of its payload.
+        # An Event of work.proto, up to its payload.
         self.head = (wire.text(1, self.name) + wire.number(2, self.version)
-                     + (b"" if self.tags_of else packed_tags(options.tags)) + b"\x1a")
-        # Such fields are read back exactly as they were written, so a copy saves parsing the payload.
-        self.copy: Read | None = None
-        if _has_only(cls, int, str, bool):
-            fields = ", ".join(f"{field.name}=event.{field.name}" for field in dataclasses.fields(cls))
-            self.copy = eval(f"lambda event: cls({fields})", {"cls": cls})
+                     + (b"" if self.tags_of else packed_tags(options.tags)))
+        make = pydantic.Constructor(cls) if pydantic.is_model(cls) else pydantic.by_names(cls)
+        self._copy = unrolled.copier(make, members_of(cls))  # A copy saves parsing the payload.
+        self.record: Callable[[Any], tuple[bytes, object]] = self._record
+        if self._copy and not check and not self.tags_of:
+            self.record = unrolled.recorder(make, members_of(cls), self.head, self._record)
+
+    def _record(self, event: object) -> tuple[bytes, object]:
+        """Returns an Event of work.proto, and the event as it will be read back from that."""
+        try:
+            payload = self.codec.write(event).encode()
+            if self.check:
+                self.check(event)
+        except Invalid as error:
+            error.path = self.name + error.path
+            raise
+        packed = self.head + wire.blob(3, payload)
+        if self.tags_of:
+            packed += packed_tags(self.tags_of(event))
+        return packed, self._copy(event) if self._copy else self.codec.decode(payload)
 
     def decode(self, version: int, payload: bytes) -> Any:
         if not self.oldest <= version <= self.version:
@@ -194,6 +216,8 @@ class Model:
         # By the bytes of an Event of work.proto up to the length of its payload, where no upcaster is needed.
         self.readers = {wire.text(1, one.name) + wire.number(2, one.version) + b"\x1a": one.codec.read
                         for one in self.events.values()}
+        # By the bytes of an Ask of work.proto up to the length of its payload.
+        self.commands = {wire.blob(2, name) + b"\x1a": one for name, one in self.handlers[wire.COMMAND].items()}
 
     @functools.cached_property
     def review(self) -> Review:
@@ -214,11 +238,11 @@ class Model:
 
     def _add_state(self) -> None:
         cls, schema = self.cls, Schema(strict=True)
-        self._fields = {field.name for field in dataclasses.fields(cls)}
+        self.fields = {field.name for field in dataclasses.fields(cls)}
         if pydantic.is_model(cls):
             raise TypeError(f"{cls.__name__}: an aggregate cannot be a Pydantic model itself; keep the model in a "
                             "field, such as `state: State = State()`")
-        if "context" in self._fields:
+        if "context" in self.fields:
             raise TypeError(f"{cls.__name__}.context: the name is reserved by Aggregate; rename the field")
         for field in dataclasses.fields(cls):
             if hasattr(field.default, "__wrapped__") or field.default is field.default_factory:
@@ -238,7 +262,10 @@ class Model:
             if get_origin(hint) is Annotated and Constraints().of(hint, ""):
                 self._constraints.slips.append(f"{cls.__name__}.{field.name}: limits in Annotated are checked for "
                                                "commands and new events, not for the state; use require in commands")
-        self.grows = not _has_only(cls, int, float, bool)
+        self.grows = not _has_fixed_size(cls)
+        members = members_of(cls)
+        self.restore = unrolled.decoder(members, [one.name for one in members], self.state.decode,
+                                        lambda fields: cls(**fields))
         self.shown_state = Schema(strict=False).codec(cls, cls.__name__)
         meaning = f"python {cls._troupe_snapshots} {schema.layouts} {self.state.write(cls())}"
         self.snapshot_version = (zlib.crc32(meaning.encode()) or 1) if cls._troupe_snapshots else 0
@@ -254,7 +281,7 @@ class Model:
         parameters = list(inspect.signature(function).parameters.values())[1:]
         if any(one.kind not in (one.POSITIONAL_OR_KEYWORD, one.KEYWORD_ONLY) for one in parameters):
             raise TypeError(f"{where}: every parameter must be one that can be passed by name")
-        arguments, keys = self._arguments(name, where, [
+        arguments, decode, keys = self._arguments(name, where, [
             Member(one.name, hints.of_function(function, one.name, self.cls), one.default is not one.empty,
                    dataclasses.MISSING if one.default is one.empty else one.default)
             for one in parameters])
@@ -267,21 +294,26 @@ class Model:
             self._add_events(one, where)
         check = self._constraints.of_members({one.name: hints.of_function(function, one.name, self.cls, extras=True)
                                               for one in parameters}, name, dict.get, {})
-        handler = Handler(name, function, inspect.Signature(parameters), arguments, keys, reply, check,
+        handler = Handler(name, function, inspect.Signature(parameters), arguments, decode, keys, reply,
+                          reply.write if reply else dumps, check, is_query=kind == wire.QUERY,
                           may_return_none=any(one in (hints.NONE, Any, object) for one in choices),
                           needs_reply=all(get_origin(one) is Reply and hints.NONE not in hints.choices(get_args(one)[0])
                                           for one in choices if one is not hints.NONE) and reply is not None)
         self.handlers[kind][name.encode()] = self.by_function[function] = handler
 
-    def _arguments(self, name: str, where: str, members: list[Member]) -> tuple[Codec, list[str]]:
-        """The codec of a payload, and its keys. As in FastAPI, a sole parameter that is a model is the payload."""
+    def _arguments(self, name: str, where: str, members: list[Member]) -> tuple[Codec, Read, list[str]]:
+        """A payload's codec, decoder and keys. As in FastAPI, a sole parameter that is a model is the payload."""
         cls, *others = hints.choices(members[0].hint) if len(members) == 1 and not members[0].optional else [None]
         if not others and pydantic.is_model(cls) and hints.is_record(cls) and cls not in REGISTERED:
             declared, codec = self._declared.codec(cls, where), self._input.codec(cls, where)
-            codec, members = _whole_payload(members[0].name, codec), members_of(cls)
+            parameter, validate = members[0].name, pydantic.validator(cls)
+            codec, members = _whole_payload(parameter, codec), members_of(cls)
+            decode = unrolled.decoder(members, [field.input_key for field in pydantic.fields_of(cls)], codec.decode,
+                                      lambda fields: {parameter: validate(fields)})
         else:
             declared, codec = self._declared.record(name, members), self._input.record(name, members)
-        return declared._replace(read=codec.read, write=codec.write), [member.key for member in members]
+            decode = unrolled.decoder(members, [member.name for member in members], codec.decode)
+        return declared._replace(read=codec.read, write=codec.write), decode, [member.key for member in members]
 
     def _output(self, hint: Any, where: str) -> Codec:
         declared, codec = self._declared.codec(hint, where), self._tolerant.codec(hint, where)
@@ -318,8 +350,8 @@ class Model:
         return self.events[name].decode(version or 1, payload)
 
     def save(self, state: object) -> bytes:
-        for name in vars(state).keys() - self._fields:
-            raise _undeclared(state, name)
+        if not self.fields.issuperset(state.__dict__):
+            raise _undeclared(state, min(vars(state).keys() - self.fields))
         for owner, attributes in Watch(vars(state).values()).objects if self.review.undeclared else ():
             for name in attributes.keys() & self.review.undeclared:
                 raise _undeclared(owner, name)

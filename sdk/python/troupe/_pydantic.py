@@ -24,7 +24,6 @@ _DECODING = {"Json": "use the type that the text contains", "EncodedBytes": "use
              "EncodedStr": "use str"}
 _DECORATORS = ("validators", "field_validators", "root_validators", "model_validators", "field_serializers",
                "model_serializers", "computed_fields")
-_set = object.__setattr__
 
 
 class Field(NamedTuple):
@@ -132,23 +131,35 @@ def check_storable(cls: Any) -> None:
                             "remove exclude, or use a model without this field")
 
 
-def constructor(cls: Any) -> Callable[..., Any]:
-    """Returns a function that makes an instance from its fields, by their names, and runs none of the user's code."""
-    infos, new, has_extra = cls.model_fields, object.__new__, not is_root(cls)
-    names = list(infos)
+def _setter(cls: Any, name: str) -> Callable[[Any, Any], None]:
+    """Returns a function that assigns to a slot of an instance, without the model's own __setattr__."""
+    slot = next((vars(base)[name] for base in cls.__mro__ if name in vars(base)), None)
+    return getattr(slot, "__set__", lambda instance, value: object.__setattr__(instance, name, value))
 
-    def construct(**values: Any) -> Any:
-        if list(values) != names:
-            values = {name: values[name] if name in values else info.get_default(call_default_factory=True)
-                      for name, info in infos.items()}
-        instance = new(cls)
-        _set(instance, "__dict__", values)
-        _set(instance, MARK, set(values))
-        if has_extra:
-            _set(instance, "__pydantic_extra__", None)
-            _set(instance, "__pydantic_private__", None)
-        return instance
-    return construct
+
+class Constructor:
+    """Makes instances of a model from their fields, by their names, and runs none of the user's code."""
+
+    def __init__(self, cls: Any) -> None:
+        self._infos = cls.model_fields
+        new, has_extra = object.__new__, not is_root(cls)
+        set_fields, set_given, set_extra, set_private = (
+            _setter(cls, name) for name in ("__dict__", MARK, "__pydantic_extra__", "__pydantic_private__"))
+
+        def from_fields(values: dict[str, Any]) -> Any:
+            """Takes ownership of a dict that has all fields in their order."""
+            instance = new(cls)
+            set_fields(instance, values)
+            set_given(instance, {*values})
+            if has_extra:
+                set_extra(instance, None)
+                set_private(instance, None)
+            return instance
+        self.from_fields = from_fields
+
+    def __call__(self, /, **values: Any) -> Any:
+        return self.from_fields({name: values[name] if name in values else info.get_default(call_default_factory=True)
+                                 for name, info in self._infos.items()})
 
 
 def validating_base(cls: Any) -> Any:
@@ -175,6 +186,8 @@ def by_names(cls: Any) -> Any:
 def validator(hint: Any) -> Callable[[Any], Any]:
     """Returns a function that runs Pydantic's validation, and raises Invalid with the path of the first error."""
     run = hint.model_validate if is_model(hint) else _library().TypeAdapter(hint).validate_python
+    if is_model(hint) and is_ours(run) and hint.__pydantic_complete__:  # Unless overridden, it only passes the call on.
+        run = hint.__pydantic_validator__.validate_python
     failure = _library().ValidationError
 
     def validate(value: Any) -> Any:

@@ -16,21 +16,21 @@ from typing import Any
 from . import _refusals as refusals
 from . import _pydantic as pydantic
 from . import _slips as slips
-from ._aggregate import Aggregate, Context, Reply
+from ._aggregate import Aggregate, Context, Reply, parse_ask
 from ._delete import DELETED_EVENT, Delete
 from ._effects import Effect
 from ._errors import BadRequest, EntityExists, EntityNotFound, Internal, Invalid, Refused
 from ._failures import Failures
 from ._guard import Watch
-from ._model import MODELS, Handler, Model, packed_tags
-from ._scalars import dumps, scan
+from ._model import MODELS, Handler, Model
+from ._scalars import scan
 from ._timers import Timer
-from ._wire import FIXED64, MANY, STATE, blob, number, parser, varint
+from ._wire import HEADS, MANY, STATE, blob, heads, number, parser
 
 log = logging.getLogger("troupe")
 parse_event = parser([b"", 1, b"", MANY, 0])
-_parse_turn = parser([0, b"", b"", 0, b"", MANY, MANY, 0, 0, 0])
-_parse_ask = parser([0, b"", b"", b"", FIXED64, b""])
+_parse_turn = parser([0, b"", b"", 0, b"", MANY, MANY, 0, 0, 0], time_field=8)
+_FIELD_1, _FIELD_2, _FIELD_3 = map(heads, (1, 2, 3))
 _MISSING = number(3, 1)
 _SNAPSHOT_MAX = 12 << 20
 _ENTRY_BYTES = 700  # of a kept state besides its fields: context, id, key, and a table that is rebuilt now and then
@@ -41,7 +41,7 @@ _PLANS_MAX = 1000
 
 def read_arguments(handler: Handler, payload: bytes) -> dict[str, Any]:
     """Decodes and checks the arguments of a command or query. Raises Invalid if they do not fit."""
-    arguments: dict[str, Any] = handler.arguments.decode(payload)
+    arguments: dict[str, Any] = handler.decode(payload)
     if handler.check:
         handler.check(arguments)
     if handler.copied_defaults:
@@ -49,7 +49,7 @@ def read_arguments(handler: Handler, payload: bytes) -> dict[str, Any]:
     return arguments
 
 
-def decide(model: Model, state: Aggregate, handler: Handler, ask: list[Any],
+def decide(model: Model, state: Aggregate, handler: Handler, ask: bytes,
            arguments: dict[str, Any]) -> tuple[Sequence[object], bytes]:
     """Runs a command or query: its events, and its reply as JSON."""
     context = state.context
@@ -59,12 +59,12 @@ def decide(model: Model, state: Aggregate, handler: Handler, ask: list[Any],
     context._ask = ask
     try:
         result = handler.function(state, **arguments)
-        if ask[0]:
+        if handler.is_query:
             return (), reply_of(handler, result)
         if type(result) is GeneratorType:
             result = _drained(model, handler, result)
         if type(result) is Reply:
-            return result.events, reply_of(handler, result.value)
+            return result.events, handler.write_reply(result.value).encode()
         if type(result) in model.by_class and not handler.needs_reply:
             return (result,), b""
         return _events_in(handler, result), b""
@@ -145,23 +145,12 @@ def _undo(handler: Handler, watch: Watch, stores_nothing: bool) -> None:
 
 
 def reply_of(handler: Handler, value: object) -> bytes:
-    return (handler.reply.write(value) if handler.reply else dumps(value)).encode()
+    return handler.write_reply(value).encode()
 
 
 def record(model: Model, event: object) -> tuple[bytes, object]:
     """An Event of work.proto, and the event as it will be read back from that."""
-    kind = model.by_class.get(type(event)) or model.event_type(event)
-    try:
-        payload = kind.codec.write(event).encode()
-        if kind.check:
-            kind.check(event)
-    except Invalid as error:
-        error.path = kind.name + error.path
-        raise
-    packed = kind.head + varint(len(payload)) + payload
-    if kind.tags_of:
-        packed += packed_tags(kind.tags_of(event))
-    return packed, kind.copy(event) if kind.copy else kind.codec.decode(payload)
+    return (model.by_class.get(type(event)) or model.event_type(event)).record(event)
 
 
 def pack_plans(model: Model, plans: Sequence[Timer | Effect]) -> bytes:
@@ -182,14 +171,25 @@ def _check_unchanged(before: dict[str, Any], state: Aggregate) -> None:
             raise RuntimeError(f"field {name} was assigned to; only evolve may change the state")
 
 
-def _outcome(model: Model, state: Aggregate, ask: list[Any], timers: bool) -> bytes:
-    if ask[0] == STATE:
-        return blob(3, model.state.write(state).encode())
-    handler, before = model.handlers[ask[0]][ask[1]], state.__dict__.copy()
-    watch = Watch([before[name] for name in handler.watched]) if handler.watched else None
+def _outcome(model: Model, state: Aggregate, ask: bytes, timers: bool) -> bytes:
+    """Runs an Ask of work.proto. A command that is laid out as nodes do is read without the general parser."""
+    at = ask[1] + 3
+    handler = model.commands.get(ask[:at])
+    if handler is not None and (size := ask[at]) < 128:
+        payload = ask[at + 1:at + 1 + size]
+    elif handler is not None and (high := ask[at + 1]) < 128:
+        payload = ask[at + 2:at + 2 + size - 128 + high * 128]
+    else:
+        call, name, payload, _, _, _ = parse_ask(ask)
+        if call == STATE:
+            return blob(3, model.state.write(state).encode())
+        handler = model.handlers[call][name]
+    before = state.__dict__.copy()
+    watch = Watch(map(before.__getitem__, handler.watched)) if handler.watched else None
     try:
         try:
-            arguments = read_arguments(handler, ask[2])
+            is_plain = handler.check is None and not handler.copied_defaults
+            arguments = handler.decode(payload) if is_plain else read_arguments(handler, payload)
         except Invalid as error:
             return number(1, BadRequest.code) + _text(4, str(error))
         events, reply = decide(model, state, handler, ask, arguments)
@@ -201,8 +201,25 @@ def _outcome(model: Model, state: Aggregate, ask: list[Any], timers: bool) -> by
         if watch:
             _undo(handler, watch, False)
         return number(1, Refused.code) + reply + _text(4, refusals.text_of(refusal))
-    out = [b"\x1a", varint(len(reply)), reply] if reply else []
-    context, copies = state.context, []
+    if reply:
+        reply = _FIELD_3[size] + reply if (size := len(reply)) < HEADS else blob(3, reply)
+    if watch is not None or len(events) != 1 or (kind := model.by_class.get(type(events[0]))) is None:
+        return reply + _apply(model, state, handler, events, watch, timers)
+    # The rest is `_apply` for the usual result, one event.
+    packed, stored = kind.record(events[0])
+    context, size = state.context, len(packed)
+    if model.grows:
+        context._grown += size
+    context.seq += 1
+    if (returned := state.evolve(stored)) is not None:  # type: ignore[func-returns-value]
+        check_evolved(state, returned)
+    return reply + _FIELD_2[size] + packed if size < HEADS else reply + blob(2, packed)
+
+
+def _apply(model: Model, state: Aggregate, handler: Handler, events: Sequence[object], watch: Watch | None,
+           timers: bool) -> bytes:
+    """Applies a command's events to the state. Returns the events, timers and effects of its Outcome."""
+    context, out, copies = state.context, [], []
     plans: list[Any] = []
     for event in events:  # All are written before the first is applied, since they may share parts with the state.
         if type(event) in _PLANS:
@@ -210,7 +227,7 @@ def _outcome(model: Model, state: Aggregate, ask: list[Any], timers: bool) -> by
             continue
         packed, stored = record(model, event)
         copies.append(stored)
-        out += b"\x12", varint(len(packed)), packed
+        out.append(blob(2, packed))
         context._grown += len(packed)
     if plans and Delete() in plans:
         plans = [plan for plan in plans if type(plan) is not Delete]
@@ -220,7 +237,7 @@ def _outcome(model: Model, state: Aggregate, ask: list[Any], timers: bool) -> by
             raise RuntimeError("the node is too old to store timers and effects, and would lose them; upgrade the node")
         out.append(pack_plans(model, plans))
     if watch:
-        _undo(handler, watch, not copies and not ask[0])
+        _undo(handler, watch, not copies and not handler.is_query)
     for event in copies:
         context.seq += 1
         if (returned := state.evolve(event)) is not None:  # type: ignore[func-returns-value]
@@ -265,12 +282,12 @@ def _weigh(state: Aggregate) -> int:
                 parts += part.values()
             elif isinstance(part, (list, tuple, set, frozenset)):
                 parts += part
+            elif hasattr(type(part), pydantic.MARK):  # First, because a model is slow to say that it lacks a name.
+                size += getsizeof(getattr(part, pydantic.MARK)) + getsizeof(vars(part))
+                parts += vars(part).values()
             elif hasattr(part, "__dataclass_fields__"):
                 size += 100
                 parts += [getattr(part, name, None) for name in part.__dataclass_fields__]
-            elif hasattr(type(part), pydantic.MARK):
-                size += getsizeof(getattr(part, pydantic.MARK)) + getsizeof(vars(part))
-                parts += vars(part).values()
     return size
 
 
@@ -279,13 +296,15 @@ class States:
 
     def __init__(self, models: Iterable[Model], budget: int, patience: float = 3) -> None:
         self._models = {model.name.encode(): model for model in models}
+        self._by_class = {model.cls: (model, model.review.shared) for model in self._models.values()}
         self._patience = patience
         self._failures = Failures()
         for model in self._models.values():
             for slip in model.review.slips:
                 slips.report(slip)
         self._kept: OrderedDict[int, Aggregate] = OrderedDict()
-        self._free_bytes = budget
+        self._free_bytes, self._half_budget = budget, budget // 2
+        self._fixed_sizes: dict[Model, int] = {}  # the bytes of a state, for the types whose states do not grow
         self._unsaved: set[Model] = set()
 
     def take(self, session: int, turns: Iterable[bytes], forget: Iterable[int] = (), timers: bool = False) -> bytes:
@@ -300,7 +319,7 @@ class States:
         began = monotonic()
         for turn in turns:
             result = self._turn(base, turn, timers)
-            out += b"\x0a", varint(len(result)), result
+            out.append(_FIELD_1[size] + result if (size := len(result)) < HEADS else blob(1, result))
             if (ended := monotonic()) - began > self._patience:
                 self._report_slow(base, turn, ended - began)
             began = ended
@@ -309,7 +328,7 @@ class States:
     def _report_slow(self, base: int, turn: bytes, seconds: float) -> None:
         key, _, _, _, _, events, asks, *_ = _parse_turn(turn)
         state = self._kept.get(base | key)
-        names = dict.fromkeys(_parse_ask(ask)[1].decode() for ask in asks)
+        names = dict.fromkeys(parse_ask(ask)[1].decode() for ask in asks)
         log.warning("%s: %s took %.1f s, but the turn timeout is %g s, so the node has given the work to another "
                     "worker; for slow code or a debugger raise `patience`, or set TROUPE_PATIENCE=600",
                     f"{MODELS[type(state)].name}/{state.context.id}" if state is not None else "a turn",
@@ -330,12 +349,12 @@ class States:
             self._begin(key, self._models[type_name], Context(id.decode(), seq),
                         snapshot if seq and not fresh else None)
         state = self._kept.get(key)
-        if state is None or state.context.seq != seq:
+        if state is None or (context := state.context).seq != seq:
             self._drop(key)
             return _MISSING
-        self._kept.move_to_end(key)
-        model, context = MODELS[type(state)], state.context
-        shared = model.review.shared
+        if self._free_bytes < self._half_budget:  # Until then no eviction is near, so the order is not worth its cost.
+            self._kept.move_to_end(key)
+        model, shared = self._by_class[type(state)]
         try:
             if events:
                 _replay(model, state, events)
@@ -346,22 +365,22 @@ class States:
             return _text(4, f"event {context.seq}: {type(error).__name__}: {error}")
         context._time = time_ms
         out: list[bytes] = []
-        for packed in asks:
-            ask = _parse_ask(packed)
+        for ask in asks:
             try:
                 outcome = _outcome(model, state, ask, timers)
                 if shared:
                     check_shared(model)
             except Exception as error:
-                name = ask[1].decode() or "showing the state"
+                name = parse_ask(ask)[1].decode() or "showing the state"
                 self._fail(key, model, error, f"{context.id}: {name} failed", name)
                 return b"".join(out) + blob(1, number(1, Internal.code) + _text(4, f"{type(error).__name__}: {error}"))
-            out += b"\x0a", varint(len(outcome)), outcome
+            out.append(_FIELD_1[size] + outcome if (size := len(outcome)) < HEADS else blob(1, outcome))
         if save_at and save_at <= context.seq:
             out.append(self._snapshot(model, state))
         if asks and (not context._size or model.grows and context._grown * 4 >= context._size):
-            self._account(state)
-        return b"".join(out)
+            self._kept.move_to_end(key)
+            self._account(model, state)
+        return out[0] if len(out) == 1 else b"".join(out)
 
     def _fail(self, key: int, model: Model, error: Exception, what: str, name: str = "") -> None:
         self._failures.log(f"{model.name}/{what}", error, model.name, name)
@@ -373,7 +392,7 @@ class States:
     def _begin(self, key: int, model: Model, context: Context, snapshot: bytes | None) -> None:
         self._drop(key)
         try:
-            state = model.cls() if snapshot is None else model.state.decode(snapshot)
+            state = model.cls() if snapshot is None else model.restore(snapshot)
         except Exception as error:
             log.warning("%s/%s: the snapshot cannot be read: %s", model.name, context.id, error)
         else:
@@ -392,12 +411,16 @@ class States:
                 log.error("%s/%s: cannot take a snapshot: %s", model.name, state.context.id, error)
             return b""
 
-    def _account(self, state: Aggregate) -> None:
+    def _account(self, model: Model, state: Aggregate) -> None:
         """A state is weighed again after events of a quarter of its size, so that weighing costs a constant a byte.
 
         A state that is still being replayed is not counted, or two large states would keep evicting each other.
         """
-        context, size = state.context, _weigh(state)
+        context = state.context
+        if model.grows or len(state.__dict__) != len(model.fields):
+            size = _weigh(state)
+        else:
+            size = self._fixed_sizes.get(model) or self._fixed_sizes.setdefault(model, _weigh(state))
         self._free_bytes -= size - context._size
         context._size, context._grown = size, 0
         while self._free_bytes < 0 and len(self._kept) > 1:

@@ -1,12 +1,14 @@
 """A minimal protobuf encoder and decoder, sufficient for proto/troupe.proto and proto/work.proto."""
 from __future__ import annotations
 
+import functools
 from collections.abc import Callable
 from typing import Any, NamedTuple
 
 COMMAND, QUERY, EVENTS, STATE, FEED, TYPES, STATUS, PING, CLUSTER, PROJECTION, VIEW, WORK, ENTITIES = range(13)
 MANY: tuple[Any, ...] = ()
 FIXED64 = bytes(8)
+HEADS = 1024
 _SMALL = [bytes([n]) for n in range(128)] + [bytes([n & 127 | 128, n >> 7]) for n in range(128, 2048)]
 
 
@@ -40,6 +42,12 @@ def blob(field: int, value: bytes) -> bytes:
 
 def text(field: int, value: str) -> bytes:
     return blob(field, value.encode()) if value else b""
+
+
+def heads(field: int) -> list[bytes]:
+    """Returns the tag and length of a `blob` in this field, for each size below HEADS, to spare hot paths a call."""
+    tag = varint(field << 3 | 2)
+    return [tag + size for size in _SMALL[:HEADS]]
 
 
 def _long_varint(data: bytes, at: int, first: int) -> tuple[int, int]:
@@ -91,28 +99,48 @@ def parse(data: bytes, defaults: list[Any]) -> list[Any]:
 
 
 _STEP = """
-        {test} data[at] == {tag}:
+        {test} tag == {tag}:
             n = data[at + 1]
-            at += 2
-            if n > 127:
-                if data[at] < 128:
-                    n += data[at] * 128 - 128
-                    at += 1
-                else:
-                    n, at = _long_varint(data, at, n)
-            {keep}"""
+            if n < 128:
+                at += 2
+            elif (second := data[at + 2]) < 128:
+                n += second * 128 - 128
+                at += 3
+            elif (third := data[at + 3]) < 128:
+                n += second * 128 + third * 16384 - 16512
+                at += 4
+            else:
+                n, at = _long_varint(data, at + 2, n)
+            {keep}
+            tag = data[at]"""
+_TIME_STEP = """
+        if tag == {tag}:
+            {name}, n = _time(data[at:at + 7])
+            at += n
+            tag = data[at]"""
 
 
-def parser(defaults: list[Any]) -> Callable[[bytes], list[Any]]:
-    """`parse`, unrolled for the fields up to 15 in the order in which nodes write them. The rest goes to `parse`."""
-    source = "def unrolled(message):\n    data, at = message + b'\\0', 0\n    try:"
+@functools.lru_cache(256)
+def _time(field: bytes) -> tuple[int, int]:
+    """Returns the value and the size of the varint field at the start of these bytes."""
+    return _long_varint(field, 2, field[1]) if field[1] > 127 else (field[1], 2)
+
+
+def parser(defaults: list[Any], time_field: int = 0) -> Callable[[bytes], list[Any]]:
+    """`parse`, unrolled for the fields up to 15 in the order in which nodes write them. The rest goes to `parse`.
+
+    `time_field` is the number of a field in Unix milliseconds. Its values are cached, because a batch repeats them.
+    """
+    source = "def unrolled(message):\n    data, at = message + b'\\0', 0\n    tag = data[0]\n    try:"
     for field, default in enumerate(defaults, 1):
         name, tag = f"f{field}", field << 3
         source += f"\n        {name} = {[] if default is MANY else default!r}"
         if field > 15:
             continue
         if default is FIXED64:
-            source += f"\n        if data[at] == {tag | 1}: {name} = data[at + 1:(at := at + 9)]"
+            source += f"\n        if tag == {tag | 1}: {name} = data[at + 1:(at := at + 9)]; tag = data[at]"
+        elif field == time_field:
+            source += _TIME_STEP.format(tag=tag, name=name)
         elif default is MANY:
             source += _STEP.format(test="while", tag=tag | 2, keep=f"{name}.append(data[at:(at := at + n)])")
         elif default == b"":
@@ -122,7 +150,7 @@ def parser(defaults: list[Any]) -> Callable[[bytes], list[Any]]:
     row = ", ".join(f"f{index + 1}" for index in range(len(defaults)))
     source += f"\n        if at == len(message): return [{row}]"
     source += "\n    except IndexError: pass\n    return parse(message, defaults)"
-    names: dict[str, Any] = {"parse": parse, "_long_varint": _long_varint, "defaults": defaults}
+    names: dict[str, Any] = {"parse": parse, "_long_varint": _long_varint, "_time": _time, "defaults": defaults}
     exec(source, names)
     unrolled: Callable[[bytes], list[Any]] = names["unrolled"]
     return unrolled

@@ -363,7 +363,7 @@ class Scenario(Generic[A]):
         try:
             arguments = read_arguments(handler, message.payload)
             with self._checked():
-                ask = [kind, b"", b"", id, id, self._metadata]
+                ask = wire.number(1, kind) + wire.blob(4, id) + wire.blob(5, id) + wire.blob(6, self._metadata)
                 returned, reply = decide(self._model, state, handler, ask, arguments)
             events, plans = _split(returned)
             outcome = _Outcome(copy.deepcopy(events), reply_to(message, reply), None, plans)
