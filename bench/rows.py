@@ -274,8 +274,9 @@ def _workers() -> list[Row]:
                                          ("restate.256", "restate", 5))]
         rows.append(_before(f"workers.{kind}", ours, "cmd/s", least=0.95))
         rows.append(Row(f"workers.{kind}.cpu", "worker CPU per command", (ours[0], "worker_us"), unit="us"))
+    rows.append(_before("workers.python.cpu", ("workers.python.256", "worker_us"), "us", most=0.7))
     rows.append(Row("workers.pydantic", "256 callers, a CPython worker with Pydantic models",
-                    ("workers.pydantic.256", "value"), ("workers.python.256", "value"), unit="cmd/s",
+                    ("workers.pydantic.256", "value"), ("workers.python.256", "value"), least=0.75, unit="cmd/s",
                     peer_name="data classes"))
     for kind, _, _ in kinds:
         one = f"workers.{kind}.1"
