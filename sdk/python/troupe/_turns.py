@@ -183,7 +183,7 @@ def _outcome(model: Model, state: Aggregate, ask: bytes, timers: bool) -> bytes:
         call, name, payload, _, _, _ = parse_ask(ask)
         if call == STATE:
             return blob(3, model.state.write(state).encode())
-        handler = model.handlers[call][name]
+        handler = model.handlers[int(call)][name]
     before = state.__dict__.copy()
     watch = Watch(map(before.__getitem__, handler.watched)) if handler.watched else None
     try:
