@@ -56,6 +56,7 @@ class Member(NamedTuple):
     reads: bytes  # the encoded field `reads` of Join
     joined: Callable[[], None]  # is called after each Join
     grace: float | None = None  # seconds for the work in flight at a stop; None means the defaults
+    polled: Callable[[], None] = lambda: None  # is called after each Poll that a node has answered
 
 
 def consumer_name(name: str) -> str:
@@ -104,7 +105,7 @@ class Consumer:
     def __init__(self, name: str, member: Member) -> None:
         self.name, self.client, self._joined = name, member.client, member.joined
         self.session = 0
-        self._grace = member.grace
+        self._grace, self._on_poll = member.grace, member.polled
         self._identity = (wire.text(7, member.worker) + wire.number(8, round(member.lease * 1000)) + member.reads
                           + wire.text(11, os.environ.get("TROUPE_RELEASE", "")) + wire.number(22, 1))
         self._tasks: set[asyncio.Task[None]] = set()
@@ -223,6 +224,7 @@ class Consumer:
                 failures += 1
                 await asyncio.sleep(pause(failures))
                 continue
+            self._on_poll()
             number, deliveries, orders, caught_up, gone, warning = wire.parse(work, _WORK)
             if warning:
                 log.warning("%s: %s", self.name, warning.decode(errors="replace"))

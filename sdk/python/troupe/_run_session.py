@@ -178,6 +178,7 @@ class Session:
         while True:
             poll = wire.number(1, self.id) + wire.number(2, received) + wire.number(3, _POLL_MS)
             number, messages, shards, warning = wire.parse(await self._insist("Poll", poll, _POLL_MS / 1000), _WORK)
+            self.host.member.polled()
             if warning:
                 is_predicate = warning.startswith(b"retries ")
                 log.warning("%s %s" if is_predicate else "%s: %s", self.host.name, warning.decode(errors="replace"))

@@ -71,6 +71,10 @@ class Sessions:
         self._open: set[int] = set()  # numbers of nodes
         self._failure: asyncio.Future[None] = asyncio.get_running_loop().create_future()
 
+    @property
+    def is_serving(self) -> bool:
+        return bool(self._open)
+
     async def run(self) -> None:
         """Serves until it is cancelled, a node rejects the types, or all configured nodes reject the token."""
         SERVING.append(loop := asyncio.get_running_loop())

@@ -22,6 +22,7 @@ from ._consumer import Member
 from ._credentials import Authority, Credentials
 from ._duration import parse_seconds
 from ._errors import Error, Unavailable
+from ._heartbeat import Heartbeat
 from ._link import Nodes, addresses, cancel
 from ._model import model_of
 from ._process import Process
@@ -119,6 +120,7 @@ class Worker:
 
         def on_welcome() -> None:
             welcomed.set()
+            heartbeat.send()  # Before the first turn, or a crash in that turn would pass for a failure to start.
             if not unjoined:
                 ready()
 
@@ -133,17 +135,21 @@ class Worker:
             states = States(self._models, self._budget, self._patience)
             sessions = Sessions(self._nodes, self._credentials, self._hello, states, on_welcome)
             tasks.append(asyncio.create_task(sessions.run()))
-        else:
+        heartbeat = Heartbeat(self._followers, lambda: not self._models or sessions.is_serving)
+        if not self._models:
             on_welcome()
-        followers = [asyncio.create_task(self._follow(one, welcomed, functools.partial(on_join, one)))
+        followers = [asyncio.create_task(self._follow(one, welcomed, functools.partial(on_join, one),
+                                                      functools.partial(heartbeat.polled, one)))
                      for one in self._followers]
         try:
             done, _ = await asyncio.wait(tasks + followers, return_when=asyncio.FIRST_COMPLETED)
             done.pop().result()
         finally:
+            heartbeat.is_stopping = True
             try:
                 await cancel(*followers)  # What they have in flight may need this worker's aggregates.
             finally:
+                heartbeat.close()
                 await cancel(*tasks)
 
     @contextlib.asynccontextmanager
@@ -192,11 +198,12 @@ class Worker:
         if not task.cancelled():
             task.result()
 
-    async def _follow(self, part: Follower, welcomed: asyncio.Event, joined: Callable[[], None]) -> None:
+    async def _follow(self, part: Follower, welcomed: asyncio.Event, joined: Callable[[], None],
+                      polled: Callable[[], None]) -> None:
         await welcomed.wait()  # A release that is rejected must not handle any event.
         async with AsyncClient._of(self._nodes, self._credentials, 10) as client:
             reads = part._interest.reads({model.name for model in self._models})
-            member = Member(client, self._name, self._patience, reads, joined, self._grace)
+            member = Member(client, self._name, self._patience, reads, joined, self._grace, polled)
             finding = asyncio.create_task(client._calls.discover())
             try:
                 if isinstance(part, Process):

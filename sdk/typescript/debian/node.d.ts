@@ -128,6 +128,15 @@ declare module "node:crypto" {
 declare module "node:events" {
   export function setMaxListeners(count: number, ...targets: AbortSignal[]): void;
 }
+declare module "node:dgram" {
+  interface Socket {
+    on(event: "error", listener: (error: Error) => void): this;
+    connect(port: number, address: string, connected: () => void): void;
+    send(message: string, sent: (error: Error | null) => void): void;
+    close(): this;
+  }
+  export function createSocket(type: "udp4"): Socket;
+}
 declare module "node:fs" {
   export function existsSync(path: string): boolean;
   export function mkdirSync(path: string, options: { recursive: true }): unknown;

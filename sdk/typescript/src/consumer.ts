@@ -55,6 +55,8 @@ export interface Member {
   served: ReadonlySet<string>;
   /** Called after each Join. */
   joined: () => void;
+  /** Called after each Poll that a node has answered. */
+  polled: () => void;
 }
 
 const POLL_MS = 1000;
@@ -268,6 +270,7 @@ export abstract class Consumer {
         await pause(backoffMs(failures), session.signal);
         continue;
       }
+      this.member.polled();
       if (work.warning) this.warn(work.warning);
       if (work.number > received && !signal.aborted) {
         for (const one of work.deliveries) if (this.deliver) session.start(one.ticket, this.deliver(one, session));

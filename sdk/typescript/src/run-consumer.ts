@@ -162,7 +162,7 @@ class Sessions {
 }
 
 /** What outlives a Join. */
-interface Shared extends Pick<Host, "manager" | "client" | "log" | "attempts"> {
+interface Shared extends Pick<Host, "manager" | "client" | "log" | "attempts" | "polled"> {
   /** Identifies this table of attempts. */
   readonly worker: number;
   /** The sessions that the worker has given up, the latest last. */
@@ -178,7 +178,7 @@ export class RunConsumer extends Consumer {
     super(manager.name, client, member);
     const log = new RunLog(manager.name, member.log);
     const worker = 1 + parseInt(randomBytes(7).toString("hex").slice(1), 16);
-    this.#shared = { manager, client, log, attempts: new Attempts(log), worker, ended: [] };
+    this.#shared = { manager, client, log, attempts: new Attempts(log), polled: member.polled, worker, ended: [] };
     this.#code = manager.code;
   }
 

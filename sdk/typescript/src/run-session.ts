@@ -23,6 +23,8 @@ export interface Host {
   readonly client: Client;
   readonly log: RunLog;
   readonly attempts: Attempts;
+  /** Called after each Poll that a node has answered. */
+  readonly polled: () => void;
   /** The open runs, by their session and their trigger's position. A deposed leader's START may arrive last. */
   readonly runs: Map<string, NodeRun>;
   /** Called when a session has ended, or has other shards. */
@@ -254,6 +256,7 @@ export class RunSession {
       const poll = new Writer(32).number(1, this.id).number(2, received).number(3, POLL_MS);
       const response = await this.#call("Poll", poll.done(), POLL_MS);
       if (!response || this.isOver) return;
+      this.host.polled();
       const work = readWork(new Reader(response));
       if (work.number !== 0 && work.number <= received) continue;
       received = Math.max(received, work.number);

@@ -53,6 +53,10 @@ export class Sessions {
 
   constructor(private readonly setup: Setup) {}
 
+  get isServing(): boolean {
+    return this.#live.size > 0;
+  }
+
   async run(): Promise<void> {
     for (const address of this.setup.seeds) this.#link(address, undefined, () => true);
     while (this.#links.size > 0) await Promise.all(this.#links.values());

@@ -2,9 +2,11 @@
 import { hostname } from "node:os";
 import { type Aggregate, nameOf } from "./aggregate.js";
 import { Client, type ClientOptions } from "./client.js";
+import type { Member } from "./consumer.js";
 import { checkHasCode } from "./contract.js";
 import { Credentials } from "./credentials.js";
 import { Unavailable } from "./errors.js";
+import { Heartbeat } from "./heartbeat.js";
 import { helloOf, patienceOf } from "./hello.js";
 import { onSignals, register } from "./lifecycle.js";
 import { type Logger, Repeats, standardError } from "./log.js";
@@ -68,6 +70,7 @@ interface Life {
   fail: (error: unknown) => void;
   ready: Promise<void>;
   welcomed: () => void;
+  heartbeat: Heartbeat;
 }
 
 const OPTIONS = ["nodes", "token", "ca", "name", "patienceMs", "memoryMb", "drainMs", "signal", "log"];
@@ -122,11 +125,30 @@ async function serve(aggregates: Aggregate[], options: WorkOptions, life: Life):
   const credentials = new Credentials(seeds, rehearsal ? { token: "", ca: "none" } : options);
   const unregister = register([...types.keys()], seeds.map(({ url }) => url).join(), life);
   try {
-    await new Sessions({ ...life, seeds, credentials, hello, discovers: !rehearsal, served, newTaker }).run();
+    const sessions = new Sessions({ ...life, seeds, credentials, hello, discovers: !rehearsal, served, newTaker });
+    life.heartbeat.isServing = () => sessions.isServing;
+    await sessions.run();
   } finally {
     unregister();
     repeats.flush();
   }
+}
+
+/** Runs a consumer. Each has a client of its own, so that commands which wait hold up no other. */
+async function consume(
+  part: ProcessManager | View | Subscription,
+  member: Member,
+  { nodes, token, ca }: WorkOptions,
+  ending: AbortSignal,
+): Promise<void> {
+  const client = new Client({ nodes, token, ca, timeoutMs: 10_000 });
+  const running =
+    part instanceof View
+      ? part.run(client, member, ending)
+      : part instanceof Subscription
+        ? new SubscriptionConsumer(part, client, member).run(ending)
+        : new RunConsumer(part, client, member).run(ending);
+  await Promise.all([running, client.discover(ending)]).finally(() => client.close());
 }
 
 /**
@@ -164,7 +186,7 @@ async function run(
   started: () => void,
 ): Promise<void> {
   checkParts(parts);
-  const { nodes, token, ca, log = standardError } = options;
+  const { log = standardError } = options;
   const slips: string[] = [];
   collecting(slips, () => checkOptions("work", options, OPTIONS));
   for (const slip of slips) log.warn(slip);
@@ -184,35 +206,32 @@ async function run(
   let admit!: () => void;
   const admitted = new Promise<void>((resolve) => (admit = resolve));
   onAbort(ending.signal, admit);
+  const consumers = parts.filter((part) => !("rules" in part));
+  const heartbeat = new Heartbeat(consumers, ending.signal);
   const welcomed = (): void => {
     admit();
+    heartbeat.send?.(); // Before the first turn, or a crash in that turn would pass for a failure to start.
     if (unjoined.size === 0) started();
   };
-  // Each has a client of its own, so that commands which wait hold up no other.
   const follow = async (part: Part): Promise<void> => {
     if ("rules" in part || rehearsalUrl()) return;
     await admitted; // A release that is rejected must not handle any event.
     if (ending.signal.aborted) return;
-    const member = { ...common, joined: () => void (unjoined.delete(part) && welcomed()) };
-    const client = new Client({ nodes, token, ca, timeoutMs: 10_000 });
-    const running =
-      part instanceof View
-        ? part.run(client, member, ending.signal)
-        : part instanceof Subscription
-          ? new SubscriptionConsumer(part, client, member).run(ending.signal)
-          : new RunConsumer(part, client, member).run(ending.signal);
-    await Promise.all([running, client.discover(ending.signal)]).finally(() => client.close());
+    const joined = (): void => void (unjoined.delete(part) && welcomed());
+    const member = { ...common, joined, polled: () => heartbeat.polled(part) };
+    await consume(part, member, options, ending.signal);
   };
   const unlisten = options.signal ? onAbort(options.signal, end) : onSignals(end);
   const keepAlive = setInterval(() => undefined, INT32_MAX);
   // The aggregates end last: what process managers have in flight may need them.
   const drained = new AbortController();
-  const life = { log, signal: drained.signal, ending: ending.signal, fail, ready, welcomed };
+  const life = { log, signal: drained.signal, ending: ending.signal, fail, ready, welcomed, heartbeat };
   const serving = serve(aggregates, options, life).catch(fail);
   const following = Promise.all(parts.map((part) => follow(part).catch(fail)));
   onAbort(ending.signal, () => void following.then(() => drained.abort()));
   await Promise.all([serving, following]);
   clearInterval(keepAlive);
+  heartbeat.close?.();
   unlisten();
   if (failures.length > 0) throw failures[0];
 }
