@@ -101,12 +101,16 @@ const struct tr_command tr_commands[] = {
 		"troupe dev app.py\n"
 		"troupe dev app.ts -- --effects-allow 127.0.0.1:8000\n",
 		1, 1, TR_FLAG_DEV, tr_dev},
-	{"work", "", "run C modules as a worker, outside of the nodes",
+	{"work", "", "run C modules or a program as workers",
 		"Serves the modules' aggregates and process managers for all nodes, until\n"
 		"interrupted. The nodes need not load the modules, and a crash in a module fails\n"
 		"only the command that caused it.\n"
-		"Projections, read models and routes are served by trouped --roles view instead.\n",
-		"troupe work --module ./shop.so\n", 0, 0, TR_FLAG_WORK, tr_work},
+		"Projections, read models and routes are served by trouped --roles view instead.\n"
+		"In place of modules, it runs the worker program given after --, in any language,\n"
+		"and restarts it after a crash.\n",
+		"troupe work --module ./shop.so\n"
+		"troupe work --workers auto -- python app.py\n",
+		0, 0, TR_FLAG_WORK, tr_work},
 	{"rehearse", "", "replay stored history through new code, as a dry run",
 		"Starts the worker program given after --. Lists the entities whose history it\n"
 		"cannot read, or whose state would differ from that of the running release, and\n"

@@ -307,7 +307,8 @@ static rt_err options_check(struct tr_options *options, struct rt_errinfo *info)
 static bool take_rest(int argc, const char *const *argv, int at, struct tr_options *out)
 {
 	if (out->command == NULL ||
-		(out->command->flags & (TR_FLAG_UP | TR_FLAG_REHEARSE | TR_FLAG_DEV)) == 0) {
+		(out->command->flags &
+			(TR_FLAG_UP | TR_FLAG_REHEARSE | TR_FLAG_DEV | TR_FLAG_WORK)) == 0) {
 		return false;
 	}
 	out->up.rest = argv + at;

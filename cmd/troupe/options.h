@@ -148,8 +148,8 @@ struct tr_options {
 	} load;
 	struct {
 		struct tr_texts modules;
-		const char *memory, *name;
-		uint64_t turn_timeout_ms;
+		const char *memory, *name, *workers, *health;
+		uint64_t turn_timeout_ms, stuck_ms;
 	} work;
 	struct {
 		struct tr_texts permissions, roles;
@@ -214,7 +214,7 @@ struct tr_command {
 #define TR_FLAG_NARROW    0x100000u
 #define TR_FLAG_LOAD      0x200000u   /* files, --lenient --horizon --resume --dry-run */
 #define TR_FLAG_RECOVER   0x400000u   /* --accept-loss */
-#define TR_FLAG_WORK      0x800000u   /* --url --module --memory --turn-timeout --name */
+#define TR_FLAG_WORK      0x800000u   /* `work`: options, words after "--" */
 #define TR_FLAG_TOKEN     0x1000000u  /* --allow --preset --expires --rate --calls --readers */
 #define TR_FLAG_INVITE    0x2000000u  /* --nodes --expires --loopback */
 #define TR_FLAG_AUDIT     0x4000000u  /* --from */

@@ -134,6 +134,7 @@ class Help(unittest.TestCase):
 NOT_RUN = {
     "troupe dev app.ts": "needs Node.js; develop.py runs it",
     "troupe rehearse --sample 5% --type order -- node": "needs Node.js; rehearsal.py runs it",
+    "troupe work --workers auto": "starts a program for each core; work_group.py runs it",
     "troupe rehearse --backup": "starts a node and two programs; rehearsal.py runs it",
     "troupe cluster up 5": "five more nodes would show nothing that three do not",
     "troupe bench --stages": "runs at full load for 40 s; benchmarks.py has shorter stages",

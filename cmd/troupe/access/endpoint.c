@@ -298,6 +298,14 @@ enum tr_exit tr_endpoint_resolve(struct tr_options *options)
 		options->url = rehearsal;
 		return TR_DONE;
 	}
+	/* Without such options, a worker program reads the environment itself, as it does when it
+	 * runs alone. It then rereads a token file that has changed. */
+	if ((options->command->flags & TR_FLAG_WORK) != 0 && options->up.rest_count > 0 &&
+		options->url == NULL && options->endpoint.context == NULL &&
+		options->endpoint.data == NULL && options->endpoint.ca == NULL &&
+		options->endpoint.token_file == NULL) {
+		return TR_DONE;
+	}
 	if (endpoint_use_context(options, &info) != RT_OK ||
 		endpoint_read_token(options, &info) != RT_OK) {
 		return TR_FAIL(TR_USAGE, "%s", info.text);

@@ -1,5 +1,5 @@
 /* command.c - troupe work: loads the modules, and supervises the child processes that run them
- * (work.h). */
+ * (work.h), or starts a worker program. */
 #include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/random.h>
@@ -14,8 +14,10 @@
 #include "cmd/troupe/flags.h"
 #include "cmd/troupe/terminal.h"
 #include "cmd/troupe/work/hello.h"
+#include "cmd/troupe/work/supervisor.h"
 #include "cmd/troupe/work/work.h"
 #include "proto/client/link.h"
+#include "runtime/base/clock.h"
 #include "runtime/base/log.h"
 #include "runtime/base/memory.h"
 #include "runtime/base/text.h"
@@ -26,6 +28,8 @@
 #define LABEL_BYTES         64u
 #define NAME_BYTES          128u
 #define STOP_MS             5000u
+#define HEARTBEAT_NS        250000000
+#define SILENT_MS           5000u /* a process manager is not ready after this long without a response */
 #define PAUSE_MS            100u /* before restarting a child that ended unexpectedly */
 
 struct work_child {
@@ -70,9 +74,6 @@ static rt_err work_read_options(
 {
 	const struct cmd_value_range bytes = {.bytes = true, .min = 1, .max = UINT64_MAX};
 	const char *name = options->work.name;
-	if (options->work.modules.count == 0) {
-		return rt_errinfo_set(info, RT_E_INVAL, "work needs --module FILE.so");
-	}
 	work->memory_bytes = rt_memory_share(MEMORY_BYTES);
 	if (options->work.memory != NULL && cmd_value_number(&bytes, &work->memory_bytes,
 						    options->work.memory, info) != RT_OK) {
@@ -275,6 +276,21 @@ static enum tr_exit work_keep_child(struct tr_work *work, struct work_child *chi
 		       : TR_UNAVAILABLE;
 }
 
+/* Sends a heartbeat unless the aggregates' loop is blocked. A process manager that hangs needs no
+ * such check, because that is a fault (fault.h). */
+static void work_send_heartbeat(const struct tr_work *work)
+{
+	const uint64_t now_ms = rt_clock_now_ms();
+	bool ready = work->type_count == 0 || work->shared->serving;
+	for (uint32_t i = 0; i < work->process_count; i++) {
+		const uint64_t polled_ms = work->shared->polled_ms[i];
+		ready = ready && polled_ms != 0 && polled_ms + SILENT_MS > now_ms;
+	}
+	if (work->type_count == 0 || work->shared->stepped_ms + UINT64_C(2) * TR_STEP_MS > now_ms) {
+		tr_supervisor_send_heartbeat(ready);
+	}
+}
+
 static enum tr_exit work_supervise(struct tr_work *work)
 {
 	struct work_child sessions = {
@@ -293,7 +309,8 @@ static enum tr_exit work_supervise(struct tr_work *work)
 	(void)signal(SIGCHLD, SIG_DFL);
 	(void)signal(SIGTERM, SIG_DFL);
 	for (int number = 0; number != SIGTERM && number != SIGINT;
-		number = sigwaitinfo(&awaited, NULL)) {
+		number =
+			sigtimedwait(&awaited, NULL, &(struct timespec){.tv_nsec = HEARTBEAT_NS})) {
 		if (number == SIGUSR1) {
 			/* Restart the child `reactions`, so that its clients get the nodes' new
 			 * addresses. */
@@ -304,13 +321,15 @@ static enum tr_exit work_supervise(struct tr_work *work)
 		if (code != TR_DONE) {
 			break;
 		}
+		work_send_heartbeat(work);
 	}
+	tr_supervisor_send_heartbeat(false);
 	work_stop_child(&reactions);
 	work_stop_child(&sessions);
 	return code;
 }
 
-enum tr_exit tr_work(const struct tr_options *options)
+static enum tr_exit work_run_modules(const struct tr_options *options)
 {
 	struct tr_work work = {.registry = ac_registry_new(), .parent = getpid()};
 	struct rt_errinfo info = {0};
@@ -321,7 +340,6 @@ enum tr_exit tr_work(const struct tr_options *options)
 		MAP_SHARED | MAP_ANONYMOUS, -1, 0);
 	RT_ASSERT(work.shared != MAP_FAILED);
 	tr_fault_count_in(&work.shared->faults);
-	rt_log_set_level(RT_LOG_INFO);
 	if (work_read_options(&work, options, &info) == RT_OK &&
 		work_read_credentials(&work, &info) == RT_OK &&
 		work_load(&work, options, &said, &info) == RT_OK) {
@@ -336,4 +354,41 @@ enum tr_exit tr_work(const struct tr_options *options)
 	munmap(work.shared, sizeof(*work.shared));
 	ac_registry_free(work.registry);
 	return code;
+}
+
+/* Replaces this process with the program after "--". */
+static enum tr_exit work_run_program(const struct tr_options *options)
+{
+	/* NOLINTNEXTLINE(concurrency-mt-unsafe): there is no other thread */
+	RT_ASSERT(options->url == NULL || setenv("TROUPE_URL", options->url, 1) == 0);
+	(void)signal(SIGPIPE, SIG_DFL);
+	(void)execvp(options->up.rest[0], (char *const *)(uintptr_t)options->up.rest);
+	return TR_FAIL(TR_USAGE, "cannot run %s: %m", options->up.rest[0]);
+}
+
+enum tr_exit tr_work(const struct tr_options *options)
+{
+	const bool is_program = options->up.rest_count > 0;
+	if (is_program == (options->work.modules.count > 0)) {
+		return TR_FAIL(TR_USAGE, "work needs --module FILE.so or a program after --%s",
+			is_program ? ", not both" : "");
+	}
+	if (is_program && (options->work.memory != NULL || options->work.name != NULL ||
+				  options->work.turn_timeout_ms != 0)) {
+		return TR_FAIL(TR_USAGE, "--memory, --name and --turn-timeout apply only to "
+					 "modules; set them in the program");
+	}
+	if (options->work.stuck_ms != 0 && options->work.stuck_ms < TR_STEP_MS) {
+		return TR_FAIL(TR_USAGE, "--stuck-after must be at least 1s, but is %ums",
+			(unsigned)options->work.stuck_ms);
+	}
+	rt_log_set_level(RT_LOG_INFO);
+	enum tr_exit (*run)(const struct tr_options *) =
+		is_program ? work_run_program : work_run_modules;
+	const bool is_group =
+		is_program || options->work.workers != NULL || options->work.health != NULL;
+	/* A rehearsal takes one worker, and may run beside the group that has the probes' port. */
+	return is_group && rt_text_getenv("TROUPE_REHEARSAL")[0] == '\0'
+		       ? tr_supervisor_run(options, run)
+		       : run(options);
 }

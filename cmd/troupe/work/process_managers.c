@@ -13,6 +13,7 @@
 #include "cmd/troupe/work/work.h"
 #include "proto/pack.h"
 #include "runtime/base/assert.h"
+#include "runtime/base/clock.h"
 #include "runtime/base/log.h"
 
 #define PAUSE_MS   100u
@@ -29,7 +30,8 @@ struct consumer {
 	struct tr_deliveries deliveries;
 	/* A separate client, because a long poll would delay the calls that are batched with it. */
 	struct troupe_client *polls;
-	uint64_t *last_session; /* points into tr_shared.sessions */
+	uint64_t *last_session;      /* points into tr_shared.sessions */
+	_Atomic uint64_t *polled_ms; /* points into tr_shared.polled_ms */
 	uv_thread_t thread;
 	char code[17];
 	uint64_t likeness;
@@ -213,7 +215,9 @@ static void consumer_poll(struct consumer *consumer, uint64_t session)
 					  : NULL;
 		bool is_new = work != NULL && work->number > poll.received;
 		poll.received = is_new ? work->number : poll.received;
-		if (work == NULL && !managers.draining) {
+		if (work != NULL) {
+			*consumer->polled_ms = rt_clock_now_ms();
+		} else if (!managers.draining) {
 			consumer_fail(consumer, &answer);
 		}
 		if (work != NULL && work->warning[0] != '\0') {
@@ -273,6 +277,7 @@ static bool consumer_start(struct consumer *consumer, uint32_t index, struct rt_
 	consumer->polls = managers_connect(&work->shared->addresses);
 	consumer->likeness = ac_module_likeness(work->processes[index]);
 	consumer->last_session = &work->shared->sessions[index];
+	consumer->polled_ms = &work->shared->polled_ms[index];
 	snprintf(consumer->code, sizeof(consumer->code), "%016llx", (unsigned long long)work->code);
 	return uv_thread_create(&consumer->thread, consumer_serve, consumer) == 0;
 }

@@ -371,16 +371,19 @@ static bool sessions_step(struct sessions *all, int signals)
 {
 	struct pollfd wishes[TR_ADDRESSES_MAX + 1];
 	const uint32_t count = all->addresses->count;
-	uint64_t next_ms = all->leave_ms != 0 ? all->leave_ms : all->now_ms + SILENCE_MS;
-	bool open = false;
+	uint64_t next_ms = all->leave_ms != 0 ? all->leave_ms : all->now_ms + TR_STEP_MS;
+	bool open = false, serving = false;
 	for (uint32_t i = 0; i < count; i++) {
 		struct session *session = &all->at[i];
 		uint64_t due_ms = session_tend(session);
 		next_ms = due_ms < next_ms ? due_ms : next_ms;
 		open = open || session->stage != CLOSED;
+		serving = serving || session->stage == WORKING;
 		wishes[i] = session->stage != CLOSED ? pr_link_pollfd(&session->link)
 						     : (struct pollfd){.fd = -1};
 	}
+	all->work->shared->serving = serving;
+	all->work->shared->stepped_ms = all->now_ms;
 	if (all->leave_ms != 0 && (!open || all->leave_ms <= all->now_ms)) {
 		return false;
 	}

@@ -5,7 +5,8 @@
  *     sessions.c          a single-threaded child that runs the aggregates
  *     process_managers.c  a child that runs the process managers
  *
- * The children are forked, so they have the modules as they were when the parent started.
+ * The children are forked, so they have the modules as they were when the parent started. With
+ * --workers or --health, supervisor.c runs one such parent for each worker.
  */
 #ifndef CMD_TROUPE_WORK_WORK_H
 #define CMD_TROUPE_WORK_WORK_H
@@ -20,6 +21,7 @@
 
 #define TR_BLAMES_MAX    2048u
 #define TR_PROCESSES_MAX 256u
+#define TR_STEP_MS       1000u /* the longest wait of the loop that runs the aggregates */
 
 /* The state that outlives a child. It is in memory shared between the parent and its children. */
 struct tr_shared {
@@ -29,6 +31,10 @@ struct tr_shared {
 	 * addresses. */
 	struct tr_addresses addresses;
 	_Atomic bool welcomed; /* true once a node has accepted the aggregates */
+	/* For heartbeats: whether the aggregates have a session, when their loop last ran, and when a
+	 * node last answered each process manager's poll. A time is 0 until then. */
+	_Atomic bool serving;
+	_Atomic uint64_t stepped_ms, polled_ms[TR_PROCESSES_MAX];
 	/* for each process manager, the id of its last session with the cluster */
 	uint64_t sessions[TR_PROCESSES_MAX];
 	/* How often a child process has crashed while a process manager was handling an event.
