@@ -122,7 +122,8 @@ void sh_warmup_next(struct sh_region *region)
 		warmup->told = warmup->jobs > 0;
 		sh_serve_set_all_behind(region);
 	}
-	if (warmup->start_by_ms != 0 && (warmup->jobs == 0 || !delays_start)) {
+	const bool is_warm = warmup->jobs == 0 && !region->host.loads_states;
+	if (warmup->start_by_ms != 0 && (is_warm || !delays_start)) {
 		warmup->start_by_ms = 0;
 		region->started(region->started_arg);
 	}

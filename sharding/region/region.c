@@ -75,6 +75,9 @@ static void region_end_turn(struct rt_thread *thread, void *arg)
 	if (region->timeouts.changed != NULL && !sh_region_is_dropped(region)) {
 		sh_timeouts_set(region);
 	}
+	if (region->warmup.start_by_ms != 0) {
+		sh_warmup_next(region);
+	}
 	sh_upkeep_turn(region);
 }
 
@@ -83,7 +86,7 @@ static void region_end_turn(struct rt_thread *thread, void *arg)
  * an old copy of its data it reuses no forgotten term. It is more terms than an election uses
  * up. */
 #define LEAP_MIN       16u
-#define WARMUP_WAIT_MS 400u /* how long a start waits for the filters of command ids */
+#define WARMUP_WAIT_MS 400u /* how long a start waits for filters and state caches */
 
 static rt_err region_open_group(struct sh_region *region, uint32_t shard, struct rt_errinfo *info)
 {

@@ -292,9 +292,9 @@ void sh_time_tick(struct sh_region *region); /* called once a second */
 struct sh_warmup {
 	uint32_t next; /* index of the next group to load */
 	uint32_t jobs; /* number of groups that are being loaded */
-	uint64_t
-		start_by_ms; /* if not 0, the region's start waits for the filters until this time */
-	bool saves;          /* a group's filters are being written */
+	/* If not 0, the start waits for the filters and the state caches until this time. */
+	uint64_t start_by_ms;
+	bool saves; /* a group's filters are being written */
 	/* peers have been told that this node is still loading command ids (sh_serve_set_behind) */
 	bool told;
 };

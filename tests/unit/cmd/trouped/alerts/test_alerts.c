@@ -419,6 +419,20 @@ static void calls_that_failed_without_any_worker_are_forgotten_when_one_comes(vo
 	assert_int_equal(look_at_workers(TYPE("'workers':1,'waitingCalls':1")), 1);
 }
 
+static void workers_are_saturated_once_calls_keep_waiting(void **state)
+{
+	(void)state;
+	for (int check = 1; check < 20; check++) {
+		assert_int_equal(
+			check == 10 ? look_at_workers(TYPE("'workers':1,'oldestQueuedMs':999"))
+				    : look_at_workers(TYPE("'workers':1,'oldestQueuedMs':1000")),
+			0);
+	}
+	look_at_workers(TYPE("'workers':1,'oldestQueuedMs':1000"));
+	expect(TD_WORKERS_SATURATED, "start more workers");
+	assert_int_equal(look_at_workers(TYPE("'workers':2,'oldestQueuedMs':20")), 0);
+}
+
 #define ORDERS(fields) "{'name':'orders','kind':'projection','runsIn':'worker'," fields "}"
 #define OUTDATED       ORDERS("'database':'a','state':'outdated','stateMs':5000,'owners':[{}]")
 
@@ -504,6 +518,7 @@ int main(void)
 		CASE(a_late_bulletin_is_no_wrong_clock),
 		CASE(a_replica_that_catches_up_is_not_slow),
 		CASE(calls_that_failed_without_any_worker_are_forgotten_when_one_comes),
+		CASE(workers_are_saturated_once_calls_keep_waiting),
 		CASE(an_outdated_projection_is_a_trouble_only_if_nobody_writes_its_database),
 		CASE(a_users_error_is_cut_between_characters_and_stays_on_one_line),
 		CASE(reads_are_slow_if_most_peers_stay_far_quicker),

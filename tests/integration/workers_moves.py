@@ -1,0 +1,86 @@
+#!/usr/bin/env python3
+"""Entities move between workers: away from a saturated one, and to a new release after a replay in the background."""
+import os
+import sys
+import threading
+import unittest
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+sys.path[:0] = [HERE, os.path.join(HERE, "..", "client")]
+import releases  # noqa: E402
+from node import until  # noqa: E402
+from releases import release  # noqa: E402
+from troupe_worker import Worker  # noqa: E402
+from workers import Flexible  # noqa: E402
+
+
+class Gated(Flexible):
+    """Replays an event, or decides a command that adds 99, only while its gate is open."""
+
+    def __init__(self, name, factor=1, **changes):
+        super().__init__(name, **changes)
+        self.factor, self.gate, self.entered = factor, threading.Event(), threading.Event()
+
+    def wait(self):
+        self.entered.set()
+        self.gate.wait()
+
+    def decide(self, state, name, command):
+        if command["n"] == 99:
+            self.wait()
+        return super().decide(state, name, command)
+
+    def evolve(self, state, name, version, event):
+        if version > 0:
+            self.wait()
+        super().evolve(state, name, version, {"n": event["n"] * self.factor})
+
+
+class Moves(releases.Releases):
+    def gated(self, factor=1, **changes):
+        aggregate = Gated(self.type, factor, **changes)
+        aggregate.worker = Worker(self.node.url, aggregate, name=self.type, patience_ms=120000)
+        self.addCleanup(aggregate.worker.close)
+        self.addCleanup(aggregate.gate.set)
+        return aggregate
+
+    def test_an_entity_leaves_a_saturated_worker_and_the_status_shows_the_backlog(self):
+        first = self.gated()
+        self.client.send_batch([self.add(id=id) for id in "ab"])
+        held = self.later(*[self.add(99)] * 3)
+        until(self, lambda: (status := self.status())["busyPercent"] > 95 and status["queuedCalls"] == 3)
+        until(self, lambda: self.status()["oldestQueuedMs"] > 0)
+        self.worker()
+        age = self.status()["oldestQueuedMs"]
+        until(self, lambda: self.status()["oldestQueuedMs"] > age + 1500)  # The node has weighed both by then.
+        self.assertEqual((self.do(self.add(id="b")).payload, held.done()), ({"total": 2}, False))
+        first.gate.set()
+        held.result()
+        until(self, lambda: (status := self.status())["busyPercent"] < 5 and status["queuedCalls"] == 0)
+
+    def begin_deploy(self, factor):
+        self.worker(**release("old"))
+        for _ in range(6):
+            self.client.send_batch([self.add() for _ in range(100)])
+        new = self.gated(factor, **release("new", evolve_code=2))
+        self.assertEqual(self.do(self.add()).payload, {"total": 601})
+        until(self, new.entered.is_set)
+        self.assertEqual(self.do(self.add()).payload, {"total": 602})
+        return new
+
+    def test_the_old_worker_serves_while_the_new_one_replays(self):
+        new = self.begin_deploy(10)
+        new.gate.set()
+        answer = until(self, lambda: (one := self.do(self.add())).payload["total"] != one.seq and one)
+        self.assertEqual((answer.payload["total"], new.replayed), (10 * answer.seq, answer.seq - 1))
+
+    def test_an_entity_stays_if_the_new_release_cannot_replay_it(self):
+        self.begin_deploy(None).gate.set()
+        until(self, lambda: any(one["unfit"] for one in self.sessions()))
+        for total in range(603, 620):
+            self.assertEqual(self.do(self.add()).payload, {"total": total})
+        self.assertLessEqual(sum(one["unfit"] for one in self.sessions()), 2)
+
+
+if __name__ == "__main__":
+    unittest.main()
