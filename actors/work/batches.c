@@ -5,6 +5,7 @@
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
+#include "runtime/base/log.h"
 
 #define POLLS_MAX       2u
 #define BATCH_LIMIT_MAX 256u
@@ -266,6 +267,8 @@ static bool batches_poll(struct ac_session *session, const struct work *work, st
 	}
 	if (work->leaving && !session->leaving) {
 		session->leaving = session->sheds = session->hands_over = true;
+		rt_log(RT_LOG_INFO, "work", "worker %s is handing its entities over",
+			session->name);
 	}
 	if (!work->more) {
 		call->held_until_ms = now_ms + AC_POLL_MS;

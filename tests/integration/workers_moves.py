@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Entities move between workers: away from a saturated one, and to a new release after a replay in the background."""
 import os
+import subprocess
 import sys
 import threading
 import unittest
@@ -8,9 +9,11 @@ import unittest
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path[:0] = [HERE, os.path.join(HERE, "..", "client")]
 import releases  # noqa: E402
-from node import until  # noqa: E402
+import troupe_client as wire  # noqa: E402
+from node import ROOT, Node, troupe, until  # noqa: E402
 from releases import release  # noqa: E402
-from troupe_worker import Worker  # noqa: E402
+from troupe_client import chunk, number  # noqa: E402
+from troupe_worker import WORK, Worker, item  # noqa: E402
 from workers import Flexible  # noqa: E402
 
 
@@ -58,6 +61,17 @@ class Moves(releases.Releases):
         held.result()
         until(self, lambda: (status := self.status())["busyPercent"] < 5 and status["queuedCalls"] == 0)
 
+    def test_the_entities_of_a_leaving_worker_move_before_it_is_gone(self):
+        leaving = self.hand()
+        answer = self.later(self.add())
+        leaving.take()
+        self.worker()
+        work = number(1, leaving.id) + number(2, leaving.turns.number(1)) + chunk(3, leaving.results(leaving.turns))
+        leaving.link.send(item(1, chunk(4, "work") + chunk(5, work + number(5, True)) + number(8, WORK)))
+        answer.result()
+        self.assertEqual([self.do(self.add(id=id)).payload["total"] for id in "abc"], [2, 1, 1])
+        self.assertEqual([one["entities"] for one in self.sessions()], [0, 3])
+
     def begin_deploy(self, factor):
         self.worker(**release("old"))
         for _ in range(6):
@@ -80,6 +94,41 @@ class Moves(releases.Releases):
         for total in range(603, 620):
             self.assertEqual(self.do(self.add()).payload, {"total": total})
         self.assertLessEqual(sum(one["unfit"] for one in self.sessions()), 2)
+
+
+class Drain(unittest.TestCase):
+    def drain(self, *program):
+        node = self.enterContext(Node(args=["--examples", "no", "--shards", "4", "--check-states", "no"]))
+        client = self.enterContext(wire.RetryingClient(node.url))
+
+        def start(*command):
+            process = self.enterContext(subprocess.Popen(command, cwd=ROOT, stdout=subprocess.DEVNULL,
+                                                         env={**os.environ, "TROUPE_URL": node.url}))
+            self.addCleanup(process.kill)
+            return process
+
+        def has_drained():
+            """A worker that a busy machine starves for half a second leaves at once, so this may take several tries."""
+            workers.append(start(*program))
+            until(self, lambda: len(sessions := client.status()["sessions"]) == 2 and sessions[0]["turns"] > 3000)
+            workers[0].terminate()
+            self.assertEqual(workers.pop(0).wait(60), 0)
+            return "is handing its entities over" in node.log()
+
+        workers = [start(*program)]
+        until(self, lambda: client.status()["sessions"])
+        load = start(troupe(), "bench", "--entities", "100", "--seconds", "10m")
+        until(self, has_drained)
+        self.assertIsNone(load.poll())
+
+    def test_python(self):
+        self.drain(sys.executable, "sdk/python/examples/account.py")
+
+    def test_typescript(self):
+        self.drain("node", "build/typescript/examples/account.js")
+
+    def test_c(self):
+        self.drain(troupe(), "work", "--module", "build/release/bench/account.so")
 
 
 if __name__ == "__main__":

@@ -233,12 +233,12 @@ static bool work_start_child(const struct tr_work *work, struct work_child *chil
 	return true;
 }
 
-static void work_stop_child(struct work_child *child)
+static void work_stop_child(struct work_child *child, uint32_t within_ms)
 {
 	if (child->pid != 0) {
 		(void)kill(child->pid, SIGTERM);
 		for (uint32_t ms = 0; waitpid(child->pid, NULL, WNOHANG) == 0; ms++) {
-			if (ms == STOP_MS) {
+			if (ms == within_ms) {
 				rt_log(RT_LOG_WARN, "work",
 					"the child process for the %s did not stop in time; "
 					"killing it",
@@ -314,7 +314,7 @@ static enum tr_exit work_supervise(struct tr_work *work)
 		if (number == SIGUSR1) {
 			/* Restart the child `reactions`, so that its clients get the nodes' new
 			 * addresses. */
-			work_stop_child(&reactions);
+			work_stop_child(&reactions, STOP_MS);
 		}
 		code = work_keep_child(work, &sessions);
 		code = code == TR_DONE ? work_keep_child(work, &reactions) : code;
@@ -324,8 +324,8 @@ static enum tr_exit work_supervise(struct tr_work *work)
 		work_send_heartbeat(work);
 	}
 	tr_supervisor_send_heartbeat(false);
-	work_stop_child(&reactions);
-	work_stop_child(&sessions);
+	work_stop_child(&reactions, STOP_MS);
+	work_stop_child(&sessions, STOP_MS + TR_DRAIN_MS);
 	return code;
 }
 

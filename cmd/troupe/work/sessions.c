@@ -20,6 +20,7 @@
 #define POLLS        2u
 #define PIECE_BYTES  (512u * 1024u)
 #define SILENCE_MS   5000u
+#define STAY_MS      500u
 #define PAUSE_MS     10u /* the first delay of the exponential backoff */
 #define PAUSE_MAX_MS 500u
 #define LEAVE_MS     1000u
@@ -70,6 +71,9 @@ struct sessions {
 	/* The time at which poll() returned. Deadlines are compared with this time, so a response
 	 * that had arrived by then is read before it can time out. */
 	uint64_t now_ms;
+	/* After a signal the worker serves on while the nodes move its busy entities: until stay_ms,
+	 * but not beyond drain_ms, which is 0 before the signal. */
+	uint64_t stay_ms, drain_ms;
 	uint64_t leave_ms; /* the deadline for exiting; 0 unless the process is stopping */
 	int exit_code;
 	struct session at[TR_ADDRESSES_MAX];
@@ -156,6 +160,7 @@ static void session_send_work(
 	struct tr_buffer *payload = &session->all->payload;
 	Troupe__Work__Work work = TROUPE__WORK__WORK__INIT;
 	work.session = session->number;
+	work.leaving = session->all->drain_ms != 0;
 	if (poll != NULL && poll->batch != 0) {
 		work.batch = poll->batch;
 		work.more = session_has_more(poll);
@@ -271,6 +276,7 @@ static void session_take_turns(
 	all->turns.drops_timers = !session->keeps_timers;
 	bool good = tr_turns_take(&all->turns, session->index, turns, &poll->results, &batch);
 	poll->batch = batch.number;
+	all->stay_ms = batch.stay ? rt_clock_now_ms() + STAY_MS : all->stay_ms;
 	if (tr_fault_text() != NULL) {
 		sessions_leave(all);
 	} else if (good && batch.names_nodes && tr_addresses_learn(all->addresses, turns)) {
@@ -387,10 +393,14 @@ static bool sessions_step(struct sessions *all, int signals)
 	if (all->leave_ms != 0 && (!open || all->leave_ms <= all->now_ms)) {
 		return false;
 	}
-	wishes[count] = (struct pollfd){.fd = all->leave_ms == 0 ? signals : -1, .events = POLLIN};
+	wishes[count] = (struct pollfd){.fd = all->drain_ms == 0 ? signals : -1, .events = POLLIN};
 	(void)poll(wishes, count + 1, next_ms > all->now_ms ? (int)(next_ms - all->now_ms) : 0);
 	all->now_ms = rt_clock_now_ms();
 	if (wishes[count].revents != 0) {
+		all->drain_ms = all->now_ms + TR_DRAIN_MS;
+	}
+	if (all->drain_ms != 0 && all->leave_ms == 0 &&
+		(all->now_ms >= all->stay_ms || all->now_ms >= all->drain_ms)) {
 		sessions_leave(all);
 	}
 	for (uint32_t i = 0; i < count; i++) {
@@ -413,7 +423,7 @@ int tr_sessions_run(const struct tr_work *work)
 	for (uint32_t i = 0; i < TR_ADDRESSES_MAX; i++) {
 		all.at[i] = (struct session){.all = &all, .index = i};
 	}
-	(void)tr_buffer_reserve(&all.payload, PIECE_BYTES + 4 * TR_FIELD_HEAD);
+	(void)tr_buffer_reserve(&all.payload, PIECE_BYTES + 5 * TR_FIELD_HEAD);
 	tr_turns_init(&all.turns, work->registry, work->memory_bytes);
 	tr_fault_watch(work->turn_timeout_ms, tr_turns_failed);
 	while (sessions_step(&all, signals)) {

@@ -500,6 +500,8 @@ bool tr_turns_take(struct tr_turns *turns, uint32_t session, struct rt_bytes mes
 			tr_states_expect(&turns->states, (struct tr_key){first.value, session});
 		} else if (field.number == TURNS_NODE) {
 			out->names_nodes = true;
+		} else if (field.number == TURNS_STAY) {
+			out->stay = field.value != 0;
 		} else if (field.number == TURNS_FORGET) {
 			const struct tr_key key = {field.value, session};
 			tr_states_drop(&turns->states, tr_states_find(&turns->states, key));

@@ -24,7 +24,7 @@ struct tr_turns {
 /* What a Turns message carries besides the turns: its batch number, and whether it lists nodes. */
 struct tr_batch {
 	uint64_t number;
-	bool names_nodes;
+	bool names_nodes, stay;
 };
 
 void tr_turns_init(struct tr_turns *turns, const struct ac_registry *registry, size_t budget_bytes);

@@ -7,6 +7,7 @@ import itertools
 import json
 import logging
 from collections.abc import Callable
+from time import monotonic
 from typing import Any
 
 from . import _wire as wire
@@ -20,7 +21,8 @@ SERVING: list[object] = []  # the event loop of each worker that runs
 _PIECE = 512 << 10
 _HELLO_MAX = 1000 << 10
 _SECONDS = 5
-_parse_turns = wire.parser([0, wire.MANY, wire.MANY, wire.MANY])
+_STAY_SECONDS, _DRAIN_SECONDS = .5, 20
+_parse_turns = wire.parser([0, wire.MANY, wire.MANY, wire.MANY, 0])
 _CALL_ID = wire.number(1, 1)
 _HELLO, _WORK, _BYE = (wire.number(8, wire.WORK) + wire.text(4, name) for name in ("hello", "work", "bye"))
 _OF_RELEASES = frozenset("language defined code label source evolve_code upcast_code default_json format item key "
@@ -65,6 +67,7 @@ class Sessions:
         self._types = ", ".join(one["name"] for one in hello["types"])
         self._states = states
         self._ready = ready
+        self._stay_until, self._leaving = 0.0, b""  # for the fields `stay` and `leaving`
         self._count = itertools.count()
         self._tasks: dict[Address, asyncio.Task[None]] = {}
         self._named: dict[Address, int] = {}  # the cluster, as a node last told it
@@ -84,6 +87,12 @@ class Sessions:
         finally:
             SERVING.remove(loop)
             await cancel(*self._tasks.values())
+
+    async def drain(self) -> None:
+        """Waits while the nodes move this worker's busy entities to other workers."""
+        self._leaving, deadline = wire.number(5, 1), monotonic() + _DRAIN_SECONDS
+        while (left := min(self._stay_until, deadline) - monotonic()) > 0:
+            await asyncio.sleep(left)
 
     def _spread(self) -> None:
         for to in [*self._seeds, *self._named]:
@@ -168,12 +177,14 @@ class Sessions:
     def _poll(self, session: bytes, number: int, timers: bool) -> Talk:
         work = session
         while True:
-            batch, turns, forget, nodes = _parse_turns((yield from _call(_message(_WORK, work))))
+            batch, turns, forget, nodes, stay = _parse_turns((yield from _call(_message(_WORK, work))))
             if nodes:
                 self._learn(nodes)
             results = self._states.take(number, turns, forget, timers)
+            if stay:
+                self._stay_until = monotonic() + _STAY_SECONDS
             head, at = session + wire.number(2, batch), 0
             while len(results) - at > _PIECE:
                 piece = wire.blob(3, results[at:(at := at + _PIECE)])
                 yield from _call(_message(_WORK, head + piece + wire.number(4, 1)))
-            work = head + wire.blob(3, results[at:])
+            work = head + wire.blob(3, results[at:]) + self._leaving

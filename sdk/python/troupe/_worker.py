@@ -148,6 +148,8 @@ class Worker:
             heartbeat.is_stopping = True
             try:
                 await cancel(*followers)  # What they have in flight may need this worker's aggregates.
+                if self._models:
+                    await sessions.drain()
             finally:
                 heartbeat.close()
                 await cancel(*tasks)

@@ -11,12 +11,16 @@ import { Code, EMPTY, Kind } from "./wire.js";
 
 const SILENCE_MS = 5000;
 const BYE_MS = 1000;
+const STAY_MS = 500;
+const DRAIN_MS = 20_000;
 const PIECE_BYTES = 512 << 10;
 const UNKNOWN_FIELD = /\b(?:Hello|Type|EventType|Field) has no such field$/;
 
 export class Session {
   readonly #connection: Connection;
   #number = 0;
+  #stayUntilMs = 0;
+  #isLeaving = false;
   #ending: Promise<void> | undefined;
   /** Set while results go out in pieces; no other turns are begun meanwhile. */
   #sending: Promise<Buffer> | undefined;
@@ -56,6 +60,15 @@ export class Session {
     await Promise.all([this.#poll(meet), this.#poll(meet)]);
   }
 
+  /** Ends the session once the node has moved its busy entities to other workers. */
+  async drain(): Promise<void> {
+    this.#isLeaving = true;
+    const deadlineMs = performance.now() + DRAIN_MS;
+    const leftMs = (): number => Math.min(this.#stayUntilMs, deadlineMs) - performance.now();
+    while (leftMs() > 0) await pause(Math.ceil(leftMs()));
+    await this.end();
+  }
+
   end(): Promise<void> {
     return (this.#ending ??= this.#bye());
   }
@@ -73,7 +86,8 @@ export class Session {
       const turns = await this.#call("work", work);
       if (this.#sending) await this.#sending;
       if (this.#ending) return;
-      const { batch, results, members } = this.taker.take(turns);
+      const { batch, results, members, stay } = this.taker.take(turns);
+      if (stay) this.#stayUntilMs = performance.now() + STAY_MS;
       if (members.length > 0) meet(members);
       work = this.#work(
         batch,
@@ -97,6 +111,7 @@ export class Session {
       .number(2, batch)
       .bytes(3, results)
       .number(4, more)
+      .number(5, this.#isLeaving)
       .done();
   }
 

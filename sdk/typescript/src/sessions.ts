@@ -111,7 +111,7 @@ export class Sessions {
     const { credentials, hello, served, newTaker, log, signal, fail } = this.setup;
     const session = new Session(link.address, credentials, newTaker());
     const { tokenVersion } = credentials;
-    const unlisten = onAbort(signal, () => void session.end());
+    const unlisten = onAbort(signal, () => void session.drain());
     try {
       const node = await session.hello(hello).catch((error: unknown) => {
         if (isHopeless(error)) fail(error);

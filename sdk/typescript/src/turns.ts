@@ -170,15 +170,17 @@ export class Taker {
   ) {}
 
   /** The next call overwrites `results`. */
-  take(message: Buffer): { batch: number; results: Buffer; members: Member[] } {
+  take(message: Buffer): { batch: number; results: Buffer; members: Member[]; stay: boolean } {
     const turns: Turn[] = [];
     const members: Member[] = [];
     let batch = 0;
+    let stay = false;
     for (const from = new Reader(message); from.next();) {
       if (from.field === 1) batch = from.number;
       else if (from.field === 2) turns.push(new Turn(from.message()));
       else if (from.field === 3) this.budget.drop(this.#states.get(from.number));
       else if (from.field === 4) members.push(from.message().into({ node: 0, url: "" }));
+      else if (from.field === 5) stay = from.number !== 0;
     }
     if (this.#out.size > REUSED_MAX) this.#out = new Writer();
     const out = this.#out;
@@ -190,7 +192,7 @@ export class Taker {
     }
     const tookMs = performance.now() - begun;
     if (tookMs > this.patienceMs) this.#late(turns, tookMs);
-    return { batch, results: out.done(), members };
+    return { batch, results: out.done(), members, stay };
   }
 
   dropAll(): void {
