@@ -71,7 +71,7 @@ class Review:
                 self.slips.append(f"{where} is not a field, so no snapshot can be taken: {advice.partition(',')[0]}")
 
     def _share(self, what: str, value: object, advice: str) -> str:
-        self.shared[why := f"{what}, and it was changed: {advice}"] = Watch([value])
+        self.shared[(why := f"{what}, and it was changed: {advice}")] = Watch([value])
         return why
 
     def _review_evolve(self, evolve: Reach) -> None:

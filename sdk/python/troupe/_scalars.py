@@ -137,7 +137,7 @@ def plain(value: Any) -> Any:
     place: Any = None
     try:
         if isinstance(value, (list, tuple)):
-            return [plain(value[place := index]) for index in range(len(value))]
+            return [plain(value[(place := index)]) for index in range(len(value))]
         if isinstance(value, dict):
             return {read_str(place := name): plain(item) for name, item in value.items()}
     except Invalid as error:
