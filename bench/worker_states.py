@@ -33,15 +33,21 @@ def more(data: str, build: str) -> Figures:
 
 
 def cold(data: str, build: str, count: int, seconds: float) -> list[Figures]:
-    """A Python worker, whose node has memory for a tenth of the entities. A twentieth of them are the warm ones."""
+    """A Python worker, whose node has memory for a tenth of the entities."""
     try:
         with contextlib.closing(Served(data, "python", build=build).start_worker()) as served:
-            size.fill(served.node, COLD_ENTITIES, COLD_EVENTS)
+            size.rate(served.node, COLD_ENTITIES, 1, "--setup", "Open")
+            while size.total(served.node, "events") < COLD_ENTITIES * COLD_EVENTS:
+                size.rate(served.node, COLD_ENTITIES, 2)
             memory = size.total(served.node, "entityBytes") // 10
-        with contextlib.closing(Served(data, "python", "--memory", str(memory), build=build).start_worker()) as served:
-            while size.total(served.node, "recoveries") < 5 * COLD_ENTITIES:
-                size.rate(served.node, COLD_ENTITIES, seconds)
+        shutil.copytree(data, data + "-warm")
+        with (contextlib.closing(Served(data, "python", "--memory", str(memory), build=build).start_worker()) as served,
+              contextlib.closing(Served(data + "-warm", "python", build=build).start_worker()) as warm):
+            for node in served.node, warm.node:
+                while size.total(node, "commands") < 5 * COLD_ENTITIES:
+                    size.rate(node, COLD_ENTITIES, seconds)
             return [{"value": size.rate(served.node, COLD_ENTITIES, seconds),
-                     "warm": size.rate(served.node, COLD_ENTITIES // 20, seconds)} for _ in range(count)]
+                     "warm": size.rate(warm.node, COLD_ENTITIES, seconds)} for _ in range(count)]
     finally:
         shutil.rmtree(data, ignore_errors=True)
+        shutil.rmtree(data + "-warm", ignore_errors=True)

@@ -117,7 +117,8 @@ class Drain(unittest.TestCase):
 
         workers = [start(*program)]
         until(self, lambda: client.status()["sessions"])
-        load = start(troupe(), "bench", "--entities", "100", "--seconds", "10m")
+        load = start(troupe(), "bench", "--entities", "100", "--seconds", "10m", "--setup", "Open",
+                     "--command", 'Deposit {"amount": 1}')
         until(self, has_drained)
         self.assertIsNone(load.poll())
 
