@@ -7,6 +7,7 @@ from typing import Any, Callable
 
 from troupe import Aggregate, Reply, command
 from troupe import _wire as wire
+from troupe._contract import Declaration
 from troupe._errors import Invalid
 from troupe._model import model_of
 from troupe._turns import States
@@ -92,3 +93,15 @@ class FastPaths(unittest.TestCase):
             event = wire.text(1, "Noted") + wire.number(2, 1) + wire.blob(3, payload)
             self.assertEqual(states.take(0, [wire.number(1, 1) + wire.text(2, "pad") + wire.blob(7, ask)]),
                              wire.blob(1, wire.blob(1, wire.blob(3, b'"%b"' % (b"x" * size)) + wire.blob(2, event))))
+
+    def test_a_generated_event_keeps_the_declared_names_of_its_fields(self) -> None:
+        declared = Declaration({"name": "order", "events": [{"name": "Placed", "message": "Placed"}],
+                                "messages": [{"name": "Placed", "fields": [{"name": "buyerId", "type": "string"}]}]})
+
+        @declared.event("Placed")
+        @dataclass
+        class Placed:
+            buyer_id: str
+
+        model = model_of(declared.aggregate(type("Order", (), {})))
+        self.assertIn(b'{"buyerId":"a"}', model.by_class[Placed].record(Placed("a"))[0])

@@ -72,6 +72,10 @@ def _ordered(message: Json) -> list[Json]:
 
 
 class _Event(EventType):
+    def __init__(self, *args: Any, **options: Any) -> None:
+        super().__init__(*args, **options)
+        self.record = self._record  # The fast path would take the attributes' names for the fields' names.
+
     def decode(self, version: int, payload: bytes) -> Any:
         if version != self.version:
             advice = "run troupe generate again" if version > self.version else "only its own program has the upcasters"
