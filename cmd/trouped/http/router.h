@@ -50,7 +50,7 @@ struct td_builtin_route {
 	/* If true, an application's route with the same method and path replaces this built-in
 	 * route, since the application may have used the path before Troupe did. */
 	bool yields;
-	/* With `yields`: so does an application's route that matches the path by a {name}. */
+	/* With `yields`: a route that matches the path through a {name} replaces this one too. */
 	bool yields_to_patterns;
 	/* A newer route replaces this one, which is kept for existing clients. */
 	bool deprecated;

@@ -38,8 +38,8 @@ static struct rt_bytes parts_take_item(struct rt_bytes *rest)
 	return item;
 }
 
-/* Takes the string at the start of *rest. Returns its value, NUL-terminated, in the request's arena.
- * Only a string with escapes goes through jansson, which costs more than a command. */
+/* Takes the string at the start of *rest. Returns its value, NUL-terminated, in the request's
+ * arena. Only a string with escapes goes through jansson, which costs more than a command. */
 static struct rt_bytes parts_take_string(struct td_request *request, struct rt_bytes *rest)
 {
 	const size_t end = pr_json_string_end(*rest, 0);
