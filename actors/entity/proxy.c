@@ -320,7 +320,7 @@ static void proxy_step(struct ac_proxy *proxy)
 	bool own = ac_entity_is_builtin_command(proxy->calls.first);
 	if (proxy->outrun && !own) {
 		ac_proxy_restart_state(proxy);
-	} else if (proxy->whole && proxy_passes(proxy, proxy->calls.first)) {
+	} else if (proxy->whole && !proxy->is_standby && proxy_passes(proxy, proxy->calls.first)) {
 		(own ? proxy_take_own : ac_proxy_ask)(proxy);
 	} else if (proxy->whole) {
 		ac_proxy_answer(proxy, ac_calls_take(&proxy->calls), true);

@@ -1,6 +1,6 @@
 /* proxy_standby.c - replays a long history in the worker to which an entity will move, while its
  * present worker serves the calls. The replay is a single read of the state, with a proxy of its
- * own, whose state stays in the worker afterwards. */
+ * own, which ends before it asks the worker to show that state. */
 #include "actors/entity/proxy.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
@@ -19,7 +19,6 @@ bool ac_standby_has_capacity(const struct ac_proxy *proxy)
 	return proxy->shard->host->proxies.standbys < STANDBYS_MAX;
 }
 
-/* The read may have failed although the state is whole, as when that is too large to show. */
 static void standby_replayed(void *arg)
 {
 	struct ac_proxy *proxy = arg;
@@ -29,9 +28,7 @@ static void standby_replayed(void *arg)
 		standby->is_ready = true;
 		proxy->shard->host->proxies.standbys--;
 	} else {
-		proxy->standby_failed = standby->proxy->needs != NULL ||
-					standby->proxy->losses > 0 ||
-					standby->read.out.code != TROUPE__CODE__CODE_UNAVAILABLE;
+		proxy->standby_failed = true;
 		ac_standby_free(proxy);
 	}
 }

@@ -301,12 +301,19 @@ static struct ac_assignment proxy_find_better(struct ac_proxy *proxy, struct sea
 	if (ac_session_is_outranked(proxy->assignment.session)) {
 		better = ac_assignment_upgrade(&proxy->assignment, &upgrade);
 	}
-	if (better.session == NULL && upgrade.has_background &&
+	if (better.session == NULL && proxy->entity != NULL && proxy->whole &&
+		ac_session_sheds(proxy->assignment.session) &&
 		!ac_call_is_state_check(search->call)) {
-		const uint32_t events = proxy->entity->snapshots.events;
-		upgrade.is_background = events > AC_FOREGROUND_EVENTS;
+		/* Count on a snapshot only if this state came from one: a new one may be
+		 * unwritten. */
+		const uint64_t events =
+			proxy->had_snapshot ? proxy->entity->snapshots.events : proxy->seq;
+		upgrade.is_background = upgrade.has_background && events > AC_FOREGROUND_EVENTS;
 		if (!upgrade.is_background || upgrade.is_background_free) {
-			better = ac_assignment_balance(&proxy->assignment, events);
+			better = ac_assignment_balance(&proxy->assignment,
+				upgrade.is_background ? 0 : proxy->entity->snapshots.events);
+		} else {
+			ac_assignment_note_standby(&proxy->assignment);
 		}
 	}
 	if (better.session != NULL && upgrade.is_background) {

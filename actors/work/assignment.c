@@ -249,11 +249,17 @@ static bool assignment_relieves(const struct ac_session *to, const struct ac_ses
 							 to->outstanding * 2 < from->outstanding));
 }
 
+bool ac_session_sheds(const struct ac_session *session)
+{
+	return atomic_load_explicit(&session->sheds, memory_order_relaxed);
+}
+
 bool ac_session_should_stay(struct ac_session *session)
 {
-	return session->leaving
-		       ? atomic_exchange(&session->hands_over, false)
-		       : session->sessions->count > 1 && session->recent_turns >= LOADED_TURNS;
+	return session->leaving ? atomic_exchange(&session->hands_over, false)
+				: session->sessions->count > 1 &&
+					  (session->recent_turns >= LOADED_TURNS ||
+						  session->busy_share >= AC_BUSY_ALWAYS / 2);
 }
 
 void ac_assignment_note_standby(const struct ac_assignment *assignment)
@@ -265,9 +271,6 @@ struct ac_assignment ac_assignment_balance(const struct ac_assignment *assignmen
 {
 	struct ac_session *from = assignment->session, *to;
 	struct candidate best = {0};
-	if (!atomic_load_explicit(&from->sheds, memory_order_relaxed)) {
-		return (struct ac_assignment){0};
-	}
 	const struct rt_bytes name = rt_bytes_str(ac_type_aggregate(assignment->type)->name);
 	uv_mutex_lock(&from->sessions->mutex);
 	TAILQ_FOREACH (to, &from->sessions->all, place) {

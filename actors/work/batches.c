@@ -256,6 +256,11 @@ static struct ac_session *batches_session_of(
 static bool batches_poll(struct ac_session *session, const struct work *work, struct ac_call *call)
 {
 	uint64_t now_ms = rt_clock_now_ms();
+	if (work->leaving && !session->leaving) {
+		session->leaving = session->sheds = session->hands_over = true;
+		rt_log(RT_LOG_INFO, "work", "worker %s is handing its entities over",
+			session->name);
+	}
 	const char *wrong = work->batch == 0 ? NULL : batch_take(session, work, now_ms);
 	if (wrong == NULL && session->polls.count == POLLS_MAX) {
 		wrong = "the worker has more than two calls in flight";
@@ -264,11 +269,6 @@ static bool batches_poll(struct ac_session *session, const struct work *work, st
 		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST, "%s", wrong);
 		ac_session_end(session, true, wrong);
 		return false;
-	}
-	if (work->leaving && !session->leaving) {
-		session->leaving = session->sheds = session->hands_over = true;
-		rt_log(RT_LOG_INFO, "work", "worker %s is handing its entities over",
-			session->name);
 	}
 	if (!work->more) {
 		call->held_until_ms = now_ms + AC_POLL_MS;

@@ -10,8 +10,8 @@
  *
  * Threads: any thread, unless a function says otherwise. One short-lived lock protects everything.
  * Memory:  a session lives until it has ended and all its assignments have been released.
- * Limits:  AC_SESSIONS_MAX sessions. An entity has at most one turn in flight, so the node's limit
- *          on calls also bounds the turns.
+ * Limits:  AC_SESSIONS_MAX sessions. Each turn in flight has a waiting call, apart from a few
+ *          replays in the background, so the node's limit on calls also bounds the turns.
  */
 #ifndef ACTORS_WORK_SESSIONS_H
 #define ACTORS_WORK_SESSIONS_H
@@ -125,11 +125,12 @@ struct ac_upgrade {
 /* Returns an assignment to such a worker, or an empty one if the entity should stay for now. */
 struct ac_assignment ac_assignment_upgrade(
 	const struct ac_assignment *assignment, struct ac_upgrade *upgrade);
-/* If the entity's worker is saturated or leaving, returns an assignment to a less busy worker of the same
- * release, which would replay `events` events. Otherwise returns an empty one, usually without
- * taking the lock. */
+/* Returns true if the worker is leaving, or saturated while another is not. Takes no lock. */
+bool ac_session_sheds(const struct ac_session *session);
+/* For an entity of such a worker: returns an assignment to a less busy worker of the same release,
+ * or an empty one. `events` is the length of the replay that calls would wait for. */
 struct ac_assignment ac_assignment_balance(const struct ac_assignment *assignment, uint64_t events);
-/* Notes that the entity is being replayed in another worker, so that its own does not exit yet. */
+/* Notes that the entity waits for a replay elsewhere, so that its worker does not exit yet. */
 void ac_assignment_note_standby(const struct ac_assignment *assignment);
 /* Returns a second assignment to the same worker, with a new key, so that the worker builds the
  * entity's state from scratch. */

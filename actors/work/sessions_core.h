@@ -14,10 +14,9 @@
 #include "actors/work/sessions.h"
 
 #define AC_BATCH_LIMIT_INITIAL 8u
-/* Limits how fast entities move to workers of a newer release while an older release can still
- * serve them: the number of history events that those workers may get in one tick of 50 ms. A move
- * is charged twice, when it is decided and when the history is sent, so this allows 20,000 events a
- * second. */
+/* Limits how fast entities move while their present worker can still serve them: the number of
+ * history events that the other workers may get in one tick of 50 ms. A move is charged twice, when
+ * it is decided and when the history is sent, so this allows 20,000 events a second. */
 #define AC_REPLAY_BUDGET       2000u
 #define AC_BUSY_ALWAYS         10000u /* ac_session.busy_share of a worker that is never idle */
 #define AC_THREADS_MAX         64u
@@ -61,12 +60,10 @@ struct ac_session {
 	 * its share of about the last half second. */
 	uint64_t busy_ns, busy_counted_ns;
 	uint32_t busy_share;
-	bool leaving; /* the worker is shutting down, and serves only until its entities have moved */
-	_Atomic bool
-		hands_over; /* since the last batch, an entity has been on its way to another worker */
-	_Atomic bool
-		sheds; /* the worker is leaving, or saturated while another has time to spare */
-	uint64_t ticked_turns; /* `turns` at the last tick */
+	bool leaving;            /* the worker serves only until its entities have moved */
+	_Atomic bool hands_over; /* since the last batch, an entity has been about to move */
+	_Atomic bool sheds;      /* see ac_session_sheds */
+	uint64_t ticked_turns;   /* `turns` at the last tick */
 
 	struct ac_turns queue;           /* turns that wait for a poll */
 	struct ac_calls polls;           /* polls that wait for turns, until their held_until_ms */

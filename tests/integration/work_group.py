@@ -151,6 +151,15 @@ class Supervisor(unittest.TestCase):
         workers = children(group.becomes("ready").process.pid)
         self.assertEqual((len(workers), other in workers), (2, True))
 
+    def test_a_replacement_that_fails_at_once_does_not_end_the_group(self) -> None:
+        marker = self.enterContext(tempfile.TemporaryDirectory()) + "/started"
+        group = Group(self, "--", "sh", "-c", 'mkdir "$0" || exit 7; echo "pid $$" >&2; exec "$@"', marker,
+                      *SCRIPTED[1:])
+        until(self, lambda: group.probe("ready") == 200)
+        os.kill(int(re.search(r"^pid (\d+)", group.log(), re.M)[1]), signal.SIGKILL)
+        until(self, lambda: "with code 7" in group.log())
+        self.assertIn("with code 7; restarting", group.log())
+
     def test_restarts_back_off(self) -> None:
         group = Group(self, "--", "sh", "-c", "kill -9 $$")
         until(self, lambda: "restarting it in 400 ms" in group.log())

@@ -97,6 +97,8 @@ class Moves(releases.Releases):
 
 
 class Drain(unittest.TestCase):
+    """A busy worker of each language tells the node that it is leaving."""
+
     def drain(self, *program):
         node = self.enterContext(Node(args=["--examples", "no", "--shards", "4", "--check-states", "no"]))
         client = self.enterContext(wire.RetryingClient(node.url))
@@ -126,6 +128,7 @@ class Drain(unittest.TestCase):
         self.drain(sys.executable, "sdk/python/examples/account.py")
 
     def test_typescript(self):
+        subprocess.run(["make", "-s", "-C", ROOT, "typescript"], check=True)
         self.drain("node", "build/typescript/examples/account.js")
 
     def test_c(self):

@@ -29,8 +29,8 @@
 #define NAME_BYTES          128u
 #define STOP_MS             5000u
 #define HEARTBEAT_NS        250000000
-#define SILENT_MS           5000u /* a process manager is not ready after this long without a response */
-#define PAUSE_MS            100u /* before restarting a child that ended unexpectedly */
+#define SILENT_MS           5000u /* a process manager is not ready after so long a silence */
+#define PAUSE_MS            100u  /* before restarting a child that ended unexpectedly */
 
 struct work_child {
 	const char *runs;
@@ -244,6 +244,9 @@ static void work_stop_child(struct work_child *child, uint32_t within_ms)
 					"killing it",
 					child->runs);
 				(void)kill(child->pid, SIGKILL);
+			}
+			if (ms % 250 == 249) {
+				tr_supervisor_send_heartbeat(false);
 			}
 			uv_sleep(1);
 		}

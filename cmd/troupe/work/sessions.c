@@ -71,8 +71,8 @@ struct sessions {
 	/* The time at which poll() returned. Deadlines are compared with this time, so a response
 	 * that had arrived by then is read before it can time out. */
 	uint64_t now_ms;
-	/* After a signal the worker serves on while the nodes move its busy entities: until stay_ms,
-	 * but not beyond drain_ms, which is 0 before the signal. */
+	/* After a signal the worker serves on while the nodes move its busy entities: until
+	 * stay_ms, but not beyond drain_ms, which is 0 before the signal. */
 	uint64_t stay_ms, drain_ms;
 	uint64_t leave_ms; /* the deadline for exiting; 0 unless the process is stopping */
 	int exit_code;

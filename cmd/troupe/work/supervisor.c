@@ -40,7 +40,8 @@ struct supervised {
 	uint64_t start_ms; /* when the worker was started, or is to be restarted */
 	uint64_t heard_ms; /* the time of the last heartbeat, or else of the start */
 	uint32_t pause_ms;
-	bool started, ready, was_ready;
+	bool started, ready;
+	bool was_ready; /* this process, or one that it has replaced, has been ready */
 };
 
 struct supervisor {
@@ -153,7 +154,7 @@ static void supervisor_ended(struct supervisor *all, struct supervised *one, int
 	const uint64_t now_ms = rt_clock_now_ms();
 	/* A launcher may have left the real worker behind, in its process group. */
 	(void)kill(-was.pid, !exited && number == SIGKILL ? SIGKILL : SIGTERM);
-	*one = (struct supervised){.started = was.started};
+	*one = (struct supervised){.started = was.started, .was_ready = was.was_ready};
 	if (all->stopping) {
 		/* A launcher reports the signal that ended its child as 128 plus that signal. */
 		if (all->code == TR_DONE && number != 0 && number != (exited ? 128 : 0) + SIGTERM) {

@@ -21,9 +21,8 @@
 
 #define TR_BLAMES_MAX    2048u
 #define TR_PROCESSES_MAX 256u
-#define TR_STEP_MS       1000u /* the longest wait of the loop that runs the aggregates */
-#define TR_DRAIN_MS \
-	20000u /* the longest time that a stopping worker waits for its entities to move */
+#define TR_STEP_MS       1000u  /* the longest wait of the loop that runs the aggregates */
+#define TR_DRAIN_MS      20000u /* how long a stopping worker may wait for entities to move */
 
 /* The state that outlives a child. It is in memory shared between the parent and its children. */
 struct tr_shared {
@@ -33,8 +32,8 @@ struct tr_shared {
 	 * addresses. */
 	struct tr_addresses addresses;
 	_Atomic bool welcomed; /* true once a node has accepted the aggregates */
-	/* For heartbeats: whether the aggregates have a session, when their loop last ran, and when a
-	 * node last answered each process manager's poll. A time is 0 until then. */
+	/* For heartbeats: whether the aggregates have a session, when their loop last ran, and when
+	 * a node last answered each process manager's poll. A time is 0 until then. */
 	_Atomic bool serving;
 	_Atomic uint64_t stepped_ms, polled_ms[TR_PROCESSES_MAX];
 	/* for each process manager, the id of its last session with the cluster */

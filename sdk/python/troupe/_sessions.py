@@ -88,9 +88,9 @@ class Sessions:
             SERVING.remove(loop)
             await cancel(*self._tasks.values())
 
-    async def drain(self) -> None:
+    async def drain(self, grace: float | None) -> None:
         """Waits while the nodes move this worker's busy entities to other workers."""
-        self._leaving, deadline = wire.number(5, 1), monotonic() + _DRAIN_SECONDS
+        self._leaving, deadline = wire.number(5, 1), monotonic() + (_DRAIN_SECONDS if grace is None else grace)
         while (left := min(self._stay_until, deadline) - monotonic()) > 0:
             await asyncio.sleep(left)
 

@@ -11,6 +11,7 @@ import signal
 import socket
 import sys
 import threading
+import time
 from collections.abc import AsyncIterator, Callable
 from pathlib import Path
 from typing import Any, Union
@@ -120,7 +121,7 @@ class Worker:
 
         def on_welcome() -> None:
             welcomed.set()
-            heartbeat.send()  # Before the first turn, or a crash in that turn would pass for a failure to start.
+            heartbeat.send()  # At once, so that an early crash does not pass for a failure to start.
             if not unjoined:
                 ready()
 
@@ -145,11 +146,11 @@ class Worker:
             done, _ = await asyncio.wait(tasks + followers, return_when=asyncio.FIRST_COMPLETED)
             done.pop().result()
         finally:
-            heartbeat.is_stopping = True
+            heartbeat.is_stopping, stopped = True, time.monotonic()
             try:
                 await cancel(*followers)  # What they have in flight may need this worker's aggregates.
                 if self._models:
-                    await sessions.drain()
+                    await sessions.drain(None if self._grace is None else stopped + self._grace - time.monotonic())
             finally:
                 heartbeat.close()
                 await cancel(*tasks)

@@ -61,9 +61,9 @@ export class Session {
   }
 
   /** Ends the session once the node has moved its busy entities to other workers. */
-  async drain(): Promise<void> {
+  async drain(withinMs = DRAIN_MS): Promise<void> {
     this.#isLeaving = true;
-    const deadlineMs = performance.now() + DRAIN_MS;
+    const deadlineMs = performance.now() + withinMs;
     const leftMs = (): number => Math.min(this.#stayUntilMs, deadlineMs) - performance.now();
     while (leftMs() > 0) await pause(Math.ceil(leftMs()));
     await this.end();

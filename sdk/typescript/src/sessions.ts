@@ -21,6 +21,8 @@ interface Setup {
   newTaker: () => Taker;
   log: Logger;
   signal: AbortSignal;
+  /** How long a session may serve on after the signal, while its entities move. */
+  drainMs: number | undefined;
   /** Called at each welcome. */
   welcomed: () => void;
   /** Ends the worker. */
@@ -111,7 +113,7 @@ export class Sessions {
     const { credentials, hello, served, newTaker, log, signal, fail } = this.setup;
     const session = new Session(link.address, credentials, newTaker());
     const { tokenVersion } = credentials;
-    const unlisten = onAbort(signal, () => void session.drain());
+    const unlisten = onAbort(signal, () => void session.drain(this.setup.drainMs));
     try {
       const node = await session.hello(hello).catch((error: unknown) => {
         if (isHopeless(error)) fail(error);

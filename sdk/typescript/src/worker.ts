@@ -125,7 +125,8 @@ async function serve(aggregates: Aggregate[], options: WorkOptions, life: Life):
   const credentials = new Credentials(seeds, rehearsal ? { token: "", ca: "none" } : options);
   const unregister = register([...types.keys()], seeds.map(({ url }) => url).join(), life);
   try {
-    const sessions = new Sessions({ ...life, seeds, credentials, hello, discovers: !rehearsal, served, newTaker });
+    const setup = { seeds, credentials, hello, discovers: !rehearsal, served, newTaker, drainMs: options.drainMs };
+    const sessions = new Sessions({ ...life, ...setup });
     life.heartbeat.isServing = () => sessions.isServing;
     await sessions.run();
   } finally {
@@ -210,7 +211,7 @@ async function run(
   const heartbeat = new Heartbeat(consumers, ending.signal);
   const welcomed = (): void => {
     admit();
-    heartbeat.send?.(); // Before the first turn, or a crash in that turn would pass for a failure to start.
+    heartbeat.send?.(); // At once, so that an early crash does not pass for a failure to start.
     if (unjoined.size === 0) started();
   };
   const follow = async (part: Part): Promise<void> => {
