@@ -114,7 +114,8 @@ struct ps_record {
 	uint64_t needs_sweep;
 	uint32_t patches;  /* number of patches applied; ps_record_encode omits it */
 	uint32_t stripped; /* whether a sweep or a restore removed data: an enum ps_stripped */
-	/* Set by ps_record_decode if there are events and none has a tag, to save parsing them again. */
+	/* Set by ps_record_decode if there are events and none has a tag, to save parsing them
+	 * again. */
 	bool is_untagged;
 };
 

@@ -213,8 +213,8 @@ RT_NODISCARD rt_err ps_store_index_span(struct ps_store *store, const struct ps_
 uint64_t ps_dedupe_hash(uint64_t entity, struct rt_bytes id);
 #define PS_DEDUPE_PLAIN (UINT64_C(1) << 48)
 /* ps_store_dedupe_scan passes the hash and offset of every command id in a shard's deduplication
- * window, and above the offset `after`, to a visitor of this type, in any order. It is used to fill the in-memory filter in the
- * background after a start. The visitor returns false to stop. */
+ * window, and above the offset `after`, to a visitor of this type, in any order. It is used to fill
+ * the in-memory filter after a start. The visitor returns false to stop. */
 typedef bool ps_visit_id_fn(void *arg, uint64_t hash, uint64_t offset);
 RT_NODISCARD rt_err ps_store_dedupe_scan(struct ps_store *store, uint32_t shard, uint64_t after,
 	ps_visit_id_fn *visit, void *arg, struct rt_errinfo *info);

@@ -72,9 +72,8 @@ struct ac_call {
 	struct ac_part *part;     /* NULL unless the command is a part of a transaction */
 	/* The call waits for a leader until this time; 0 if it has not waited yet. */
 	uint64_t held_until_ms;
-	uint32_t
-		arrived_ms; /* when the call reached its entity: the low bits of rt_thread_now_ms */
-	bool forwarded;     /* true if another node forwarded the call; it is not forwarded again */
+	uint32_t arrived_ms; /* low bits of the time when the call reached its entity */
+	bool forwarded; /* true if another node forwarded the call; it is not forwarded again */
 	/* How often the call was redirected: forwarded to a node which replied that another node
 	 * leads. */
 	uint8_t moves;

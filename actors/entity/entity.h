@@ -107,7 +107,7 @@ void ac_state_init(
 void ac_state_done(const struct troupe_aggregate *aggregate, struct rt_bytes pid, void *state);
 
 /* Starts recovering the entity's state from the store (recover.c). A new entity has no calls yet,
- * and is ready on return if its state is cached. */
+ * and is ready on return if its cached state can be read without blocking. */
 void ac_entity_load(struct ac_entity *entity, bool is_new);
 void ac_entity_count_load(struct ac_entity *entity, bool is_cached);
 /* Applies the events of one stored record, up to `upto_seq`, to a state whose sequence number is
@@ -131,6 +131,8 @@ void ac_snapshot_at_passivation(struct ac_entity *entity);
 uint64_t ac_snapshot_due_at(const struct ac_entity *entity);
 /* Keeps a copy of `state`, the entity's serialized current state, as the snapshot to store next. */
 void ac_snapshot_keep(struct ac_entity *entity, struct rt_bytes state, uint32_t version);
+/* Returns true if the state after the event `seq` is worth serializing for the shard's cache. */
+bool ac_snapshot_is_cacheable(const struct ac_entity *entity, uint64_t seq);
 /* Like ac_snapshot_keep, for a state that a worker has sent for the shard's cache. */
 void ac_snapshot_keep_for_cache(struct ac_entity *entity, struct rt_bytes state, uint32_t version);
 /* A snapshot that is taken while a transaction locks the entity must wait for the record that

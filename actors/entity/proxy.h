@@ -52,7 +52,7 @@ enum {
 
 #define AC_PROXY_SWEEP_MS 50u /* interval at which proxies that wait for a worker are retried */
 /* A read with this value in `by` (normally the caller's token name) asks for the state that a
- * worker holds in memory. If no worker holds the state, the store serves the read. */
+ * worker holds in memory. If no worker holds it, the cached state or the store serves the read. */
 #define AC_HELD_STATE_BY  "$held"
 
 struct ac_proxy {
@@ -98,8 +98,8 @@ struct ac_proxy {
 	/* How many times the type's snapshots had been invalidated by the time that the worker
 	 * created this entity's state. */
 	uint32_t retirements;
-	/* How many more turns ask the worker for a state for the shard's cache, and whether the last
-	 * turn did. */
+	/* How many more turns ask the worker for a state for the shard's cache, and whether the
+	 * last turn did. */
 	uint8_t cache_turns;
 	bool caches;
 	bool replays; /* the newest snapshot is unusable, so all events are replayed */
@@ -111,7 +111,7 @@ struct ac_proxy {
 	 * commands are sent without the two requests for the state. */
 	bool stops_early;
 	bool is_standby;     /* this proxy replays for another proxy's `standby` */
-	bool standby_failed; /* the next move replays in the foreground, which handles all failures */
+	bool standby_failed; /* the next move replays in the foreground, and handles failures */
 	struct ac_standby *standby; /* the state in the worker to which the entity moves, or NULL */
 	struct ac_need *needs;      /* the parts of the history that some release could not read */
 };

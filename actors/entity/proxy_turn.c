@@ -72,7 +72,7 @@ static uint64_t turn_save_at(struct ac_proxy *proxy)
 {
 	const struct ac_entity *entity = proxy->entity;
 	proxy->caches = proxy->cache_turns > 0 &&
-			ac_state_cache_takes(proxy->shard, entity->snapshots.size);
+			ac_snapshot_is_cacheable(entity, entity->seq + proxy->asked.count);
 	if (!proxy->caches) {
 		return ac_snapshot_due_at(entity);
 	}
@@ -146,7 +146,8 @@ static bool turn_may_have(const struct ac_proxy *proxy, const struct ac_call *ca
 		       (call->firing == NULL || !call->firing->over) &&
 		       (call->in.expected == 0 || (!moving && call->in.expected - 1 == proxy->seq));
 	}
-	return proxy->seq > 0 && (proxy->upto_seq == UINT64_MAX || proxy->upto_seq == proxy->seq);
+	return !proxy->is_standby && proxy->seq > 0 &&
+	       (proxy->upto_seq == UINT64_MAX || proxy->upto_seq == proxy->seq);
 }
 
 /* Returns false if the call has failed, because its JSON contradicts the declaration. */
@@ -481,10 +482,17 @@ static void history_page_read(struct ac_read *read)
 /* Sends the entity's cached state, and returns true. Otherwise sets *out_place. */
 static bool history_send_cached(struct ac_proxy *proxy, struct ac_state_place *out_place)
 {
-	const struct ac_entity *entity = proxy->entity;
+	const struct ac_call *call = proxy->calls.first;
+	uint8_t pid[PS_PID_MAX];
 	struct ps_state cached;
+	/* Of the single reads, only a state check asks for what the entity's next call would
+	 * get. */
+	if (proxy->entity == NULL && !(proxy->shard->leading && proxy->upto_seq == UINT64_MAX &&
+					     rt_bytes_is(call->in.by, AC_HELD_STATE_BY))) {
+		return false;
+	}
 	if (!ac_state_cache_get(
-		    proxy->shard, ac_entity_pid(entity), entity->hash, &cached, out_place) ||
+		    proxy->shard, ac_call_pid(call, pid), call->hash, &cached, out_place) ||
 		!ac_release_takes_snapshot(proxy->assignment.type, cached.snapshot.version)) {
 		return false;
 	}
@@ -515,7 +523,7 @@ void ac_proxy_read(struct ac_proxy *proxy)
 	const bool restores = !proxy->replays && from_seq == 0 &&
 			      ac_type_aggregate(proxy->assignment.type)->snapshot_version != 0;
 	struct ac_state_place place = {0};
-	if (restores && proxy->entity != NULL && history_send_cached(proxy, &place)) {
+	if (restores && history_send_cached(proxy, &place)) {
 		return;
 	}
 	ac_proxy_set_phase(proxy, AC_PROXY_READING);

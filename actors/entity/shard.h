@@ -50,7 +50,8 @@ struct ac_counters {
 	/* The number of entities loaded, and how many of those loads started from a snapshot that
 	 * another node sent (host->known). */
 	_Atomic uint64_t recoveries, taken_over;
-	/* The loads from the caches of states, the states in those caches, and their files' bytes. */
+	/* The loads from the caches of states, the states in those caches, and their files'
+	 * bytes. */
 	_Atomic uint64_t cached_loads, cached_states, cache_bytes;
 	_Atomic uint64_t passivated, snapshots, entities, memory, quarantined;
 };

@@ -80,6 +80,16 @@ static bool snapshot_pays(const struct ac_entity *entity, uint32_t share)
 	       snapshots->bytes + events * EVENT_COST_BYTES >= snapshots->size;
 }
 
+bool ac_snapshot_is_cacheable(const struct ac_entity *entity, uint64_t seq)
+{
+	const struct ac_snapshots *snapshots = &entity->snapshots;
+	/* Before the first snapshot, the events' size stands in for that of the state. A large
+	 * snapshot_every keeps short histories from being restored at all. */
+	return (seq + 1) * PASSIVATION_SHARE >= entity->shard->host->snapshot_every &&
+	       ac_state_cache_takes(
+		       entity->shard, snapshots->size != 0 ? snapshots->size : snapshots->bytes);
+}
+
 void ac_snapshot_keep_for_cache(struct ac_entity *entity, struct rt_bytes state, uint32_t version)
 {
 	const struct ac_snapshots before = entity->snapshots;
@@ -179,7 +189,7 @@ void ac_snapshot_at_passivation(struct ac_entity *entity)
 		ac_state_cache_has(shard, entity->hash)) {
 		return;
 	}
-	if ((!ac_state_cache_takes(shard, entity->snapshots.size) &&
+	if ((!ac_snapshot_is_cacheable(entity, entity->seq) &&
 		    !snapshot_pays(entity, PASSIVATION_SHARE)) ||
 		!ac_snapshot_encode(entity)) {
 		return;

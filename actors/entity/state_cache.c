@@ -144,7 +144,8 @@ static bool cache_start_job(struct ac_shard *shard, bool loads)
 {
 	struct ac_state_cache *cache = &shard->states;
 	struct ac_state_job *job = RT_MUST(malloc(sizeof(*job)));
-	*job = (struct ac_state_job){.job = {.work = cache_work, .done = cache_job_done},
+	*job = (struct ac_state_job){
+		.job = {.work = cache_work, .done = cache_job_done, .low_priority = loads},
 		.shard = shard,
 		.end = cache->end,
 		.index_bytes = cache_index_limit(shard->host)};
@@ -324,7 +325,8 @@ void ac_state_cache_put(
 	slot.at += (uint32_t)cache_block_at(cache);
 	ps_state_index_put(index, slot);
 	cache_count_memory(shard);
-	if (cache->block.size + slot.size >= FLUSH_BYTES) {
+	/* At a stop, one last job takes all states, since no other could follow it. */
+	if (cache->block.size + slot.size >= FLUSH_BYTES && !shard->host->proxies.closing) {
 		cache_flush(shard);
 	}
 }

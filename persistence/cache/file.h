@@ -1,13 +1,12 @@
 /*
  * file.h - a shard's cache files, which only save time and may be lost at any moment.
  *
- * The files are never synced. They are in DIR/tmp, because every other program that opens the store
- * empties that directory: an older version, a restore, a recovery or a rebuild may change the logs
- * without updating a cache.
+ * The files are never synced. They are in DIR/tmp, which every other writer of the store empties:
+ * an older version, a restore, a recovery or a rebuild may change the logs and not the caches.
  *
  * Threads: any thread that may block. Shard threads may call ps_cache_name_of, ps_cache_retain, and
- *          ps_cache_read without `waits`.
- * Failure: no error of a cache file fails the store.
+ *          ps_cache_read without `waits`. They avoid releasing the last reference.
+ * Failure: callers ignore all errors but those of ps_cache_drop.
  */
 #ifndef PERSISTENCE_CACHE_FILE_H
 #define PERSISTENCE_CACHE_FILE_H

@@ -35,7 +35,7 @@ void ps_state_log_index(struct ps_state_index *index, const struct ps_block *blo
 enum ps_state_effect {
 	PS_STATE_KEEPS,
 	PS_STATE_OUTDATES,    /* the record changes the state of its entity */
-	PS_STATE_OUTDATES_ALL /* a sweep has removed the record's events, so its entity is unknown */
+	PS_STATE_OUTDATES_ALL /* a sweep has changed the record, so its effect is unknown */
 };
 static inline enum ps_state_effect ps_state_effect_of(const struct ps_record *record)
 {

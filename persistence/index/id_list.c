@@ -58,7 +58,8 @@ rt_err ps_id_list_scan(struct ps_store *store, struct ps_id_scan *scan, struct r
 	uint8_t low[PS_KEY_ID_LIST];
 	uint8_t high[PS_KEY_ID_LIST];
 	struct ps_iter iter;
-	/* No fixed readahead: it would apply to each table file, of which the lists are a sliver. */
+	/* No fixed readahead: it would apply to each table file, of which the lists are a
+	 * sliver. */
 	ps_iter_init(&iter, store, PS_DEDUPE,
 		&(struct ps_range){ps_key_id_list(low, scan->shard, scan->after + 1),
 			ps_key_id_list(high, scan->shard, UINT64_MAX), true, 0});

@@ -96,8 +96,8 @@ static void warmup_done(struct ps_job *job)
 
 static void warmup_start(struct sh_region *region, struct sh_group *group)
 {
-	struct sh_warmup_job *warmup_job =
-		warmup_job_new(group, (struct ps_job){.work = warmup_work, .done = warmup_done});
+	struct sh_warmup_job *warmup_job = warmup_job_new(group,
+		(struct ps_job){.work = warmup_work, .done = warmup_done, .low_priority = true});
 	if (ac_host_read(&region->host, &warmup_job->job) == RT_OK) {
 		region->warmup.jobs++;
 	} else {

@@ -12,7 +12,7 @@ sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 from cli import run_troupe  # noqa: E402
 from cluster import ClusterTest  # noqa: E402
 from node import ROOT, until  # noqa: E402
-from troupe_client import OK, RetryingClient  # noqa: E402
+from troupe_client import OK, RetryingClient, query  # noqa: E402
 
 PYTHON = """
 import contextvars, os, random, time
@@ -100,8 +100,8 @@ class Deploys(ClusterTest):
 
     javascript = "node"
 
-    def begin(self, node_count, programs, ids="ab"):
-        self.start(node_count, "--snapshot-every", "5")
+    def begin(self, node_count, programs, ids="ab", options=("--snapshot-every", "5")):
+        self.start(node_count, *options)
         self.client, self.programs, self.workers = self.enterContext(RetryingClient(self.url)), programs, []
         self.addCleanup(self.stop_workers)
         self.deploy(1)
@@ -188,6 +188,18 @@ class StateChecks(Deploys):
         Path(self.directory, "rate").write_text("2")
         until(self, lambda: self.points() == {2})
         self.assertRegex(until(self, self.alerts)[0], r"field points of \S+/a after event 1 differs")
+
+    def test_a_state_that_is_wrong_only_in_the_cache_is_replaced(self):
+        self.begin(1, {"file.py": CHANGES["file.py"]}, ids="", options=("--memory", "1K"))
+        self.ids = list("abcd")
+        for id in self.ids * 2:
+            self.assertEqual(self.client.command("file-py", id, "Buy", {}).code, OK)
+        until(self, lambda: self.points() and sum(one["cachedStates"] for one in self.statuses()[0]["workers"]) == 4)
+        self.deploy(2)
+        self.assertIn(2, self.points())
+        self.client.send_batch([query("file-py", "other-%d" % i, "Show", {}) for i in range(8)])  # These evict them.
+        until(self, self.alerts)
+        until(self, lambda: self.points() == {4})
 
     def test_the_next_release_brings_no_retired_snapshot_back(self):
         self.begin(1, {"file.py": CHANGES["file.py"]})

@@ -27,8 +27,9 @@ struct ac_shard_cursor { /* the runner's position in one shard */
 	enum ac_cursor_state state;
 	uint64_t read; /* events up to this offset have been read and dispatched */
 	uint64_t head; /* the shard's last committed offset */
-	/* No record after `matched`, up to `seen`, has an event for the process manager. Under load a
-	 * read of the feed always ends behind `head`, and these let the cursor catch up anyway. */
+	/* No record after `matched`, up to `seen`, has an event for the process manager. Under load
+	 * a read of the feed always ends behind `head`, and these let the cursor catch up
+	 * anyway. */
 	uint64_t matched, seen;
 	uint64_t saved; /* the offset in the saved checkpoint */
 	/* the offset in the checkpoint that is being saved; 0 if that checkpoint omits this
