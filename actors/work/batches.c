@@ -257,7 +257,9 @@ static bool batches_poll(struct ac_session *session, const struct work *work, st
 {
 	uint64_t now_ms = rt_clock_now_ms();
 	if (work->leaving && !session->leaving) {
-		session->leaving = session->sheds = session->hands_over = true;
+		session->leaving = true;
+		session->hands_over = true;
+		session->sheds = true;
 		rt_log(RT_LOG_INFO, "work", "worker %s is handing its entities over",
 			session->name);
 	}

@@ -103,5 +103,5 @@ class FastPaths(unittest.TestCase):
         class Placed:
             buyer_id: str
 
-        model = model_of(declared.aggregate(type("Order", (), {})))
+        model = model_of(declared.aggregate(type("Order", (Aggregate,), {})))
         self.assertIn(b'{"buyerId":"a"}', model.by_class[Placed].record(Placed("a"))[0])

@@ -166,7 +166,7 @@ static void look_at_ids(struct ps_store *store, uint32_t shard)
 		struct ps_found found;
 		struct rt_errinfo info = {0};
 		snprintf(id, sizeof(id), "s%u-o%u", shard, i);
-		struct ps_id wanted = {shard, world_pid(pid, i % 8), rt_bytes_str(id), 0};
+		struct ps_id wanted = {shard, world_pid(pid, i % 8), rt_bytes_str(id), 0, false};
 		rt_err err = ps_dedupe_find(store, &wanted, &found, &info);
 		if (err == RT_E_NOTFOUND) {
 			_exit(SHORT);
