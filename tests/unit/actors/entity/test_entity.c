@@ -289,6 +289,7 @@ static void an_entity_whose_events_are_too_new_is_quarantined_alone(void **state
 	assert_int_equal(add(&t, "{\"amount\":1}"), 0);
 	wait_passivated(&t);
 	probe.events = events_v1;
+	probe.restore = NULL; /* The cached state would spare the replay. */
 	assert_int_equal(t_call(&t, QUERY, "probe/p", "Ask", "", text, sizeof(text)),
 		TROUPE__CODE__CODE_QUARANTINED);
 	assert_string_equal(text, "event Added has version 3, this node knows up to 1");
