@@ -24,9 +24,12 @@ class Cluster:
         number = len(self.nodes) + 1
         more = ["--join", self.urls()] if self.nodes else self.founding
         data = data or os.path.join(self.folder, f"node{number}")
-        node = Node(data, "--name", f"n{number}", *self.options, *more, build=self.build)
+        node = self.start_node(data, "--name", f"n{number}", *self.options, *more)
         self.nodes.append(node)
         return node
+
+    def start_node(self, data: str, *options: str) -> Node:
+        return Node(data, *options, build=self.build)
 
     def of(self, count):
         while len(self.nodes) < count:

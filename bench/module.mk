@@ -4,6 +4,10 @@
 BENCHES += bench/floor
 bench/floor_SRCS := bench/floor.c
 
+# Namespaces with delayed links, for bench/hosts.py.
+BENCHES += bench/network
+bench/network_SRCS := bench/network.c
+
 # The event store alone, and stores in bulk.
 BENCHES += bench/store
 bench/store_SRCS := bench/store.c bench/store_write.c bench/store_read.c bench/store_generate.c bench/store_weigh.c

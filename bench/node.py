@@ -39,14 +39,14 @@ class Node:
     """A trouped of ours on free ports, serving when the constructor returns. start: again, with the
     same data, addresses and options."""
 
-    def __init__(self, data, *extra, build=BUILD, scheme="tcp"):
+    def __init__(self, data, *extra, build=BUILD, scheme="tcp", host="127.0.0.1", launcher=()):
         daemon = f"{build}/cmd/trouped/trouped"
         if not os.path.exists(daemon):
             raise Absent(f"{daemon}: not built")
         self.data, self.port, self.cluster_port = data, free_port(), free_port()
-        self.url = f"{scheme}://127.0.0.1:{self.port}"
-        self.command = [daemon, "--data", data, "--rpc", self.url, "--cluster",
-                        f"tcp://127.0.0.1:{self.cluster_port}", "--http", "none", *extra]
+        self.url = f"{scheme}://{host}:{self.port}"
+        self.command = [*launcher, daemon, "--data", data, "--rpc", self.url, "--cluster",
+                        f"tcp://{host}:{self.cluster_port}", "--http", "none", *extra]
         self.start()
 
     def start(self):

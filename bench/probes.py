@@ -14,6 +14,7 @@ from collections.abc import Callable
 from typing import Any
 
 import cold
+import hosts
 import join
 import saga
 import scale
@@ -167,9 +168,15 @@ class Probes:
         return self._next_of(f"zones.{rest}", lambda: zones.rounds(self.folder, self.build, int(rest)))
 
     def _scale(self, rest: str) -> dict[str, float]:
-        http = rest == "http"
-        return scale.efficiency(os.path.join(self.folder, "scale"), self.build, 12 if http else int(rest),
-                                max(1, round(4 * self.seconds)), http)
+        return scale.efficiency(os.path.join(self.folder, "scale"), self.build, int(rest) if rest.isdigit() else 12,
+                                max(1, round(4 * self.seconds)), "one" if rest.isdigit() else rest)
+
+    def _hosts(self, rest: str) -> dict[str, float]:
+        """calls.12, sagas.3: the load, and so many nodes."""
+        load, nodes = rest.split(".")
+        return self._next_of("hosts." + rest, lambda: hosts.rounds(
+            os.path.join(self.folder, "hosts"), build=self.build, sagas=load == "sagas", nodes=int(nodes), count=ROUNDS,
+            seconds=2 * self.seconds))
 
     def _saga(self, rest: str) -> dict[str, float]:
         """1, 12: so many nodes. Or the name of a peer, or "fastest" for the best of the peers in this round."""

@@ -152,8 +152,20 @@ def _membership() -> list[Row]:
 def _scale() -> list[Row]:
     return [Row(f"scale.{name}", text, (f"scale.{name}", "value"), (f"scale.{name}", "base"), least=least,
                 unit="/CPU s", peer_name="clusters of three")
-            for name, text, least in (("6", "commands of 6 nodes", 0.9), ("12", "commands of 12 nodes", 0.85),
-                                      ("24", "commands of 24 nodes", 0.75), ("http", "12 nodes, over HTTP", 0.6))]
+            for name, text, least in (("6", "commands of 6 nodes", 0.9), ("12", "commands of 12 nodes", 0.95),
+                                      ("24", "commands of 24 nodes", 0.9), ("http", "12 nodes, over HTTP", 0.6),
+                                      ("small", "12 nodes, with a client for each", None))]
+
+
+def _hosts() -> list[Row]:
+    """Each node has its own network namespace, and the same share of a core."""
+    return [Row(f"hosts.{name}.{nodes}", f"{name} of {nodes} nodes under a CPU quota", (f"hosts.{load}.{nodes}", field),
+                (f"hosts.{load}.{base}", field), least=least if nodes == 12 else None, unit="/s",
+                peer_name=f"{base} such")
+            for name, load, field, base, least in (("commands", "calls", "value", 3, 3.6),
+                                                   ("reads", "calls", "reads", 1, None),
+                                                   ("sagas", "sagas", "value", 3, 3.3))
+            for nodes in (3, 6, 12) if nodes > base]
 
 
 def _storage():
@@ -313,7 +325,7 @@ def _sagas() -> list[Row]:
 
 
 ROWS = _idle() + _commands() + _together() + _http() + _http_batch() + _workers() + _sagas() + _size() + \
-    _storage() + _replication() + _clusters() + _scale() + _membership() + _safety() + _schedules()
+    _storage() + _replication() + _clusters() + _scale() + _hosts() + _membership() + _safety() + _schedules()
 
 
 def chosen(words, before=False):

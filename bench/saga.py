@@ -13,7 +13,7 @@ import subprocess
 import sys
 import time
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import IO
 
 from cluster import Cluster, Spent, split
@@ -31,9 +31,9 @@ TAIL_SECONDS = 2  # The indexer works up to 1.75 s behind the commands, and its 
 class Shop:
     """A cluster with one worker for the aggregates. Each round starts another for the process manager."""
 
-    def __init__(self, folder: str, build: str, nodes: int) -> None:
+    def __init__(self, folder: str, build: str, nodes: int, make: Callable[..., Cluster] = Cluster) -> None:
         self.folder, self.build, self.placed = folder, build, 0
-        self.cluster = Cluster(folder, "--examples", "no", "--threads", "1", "--election-ms", "3000", build=build)
+        self.cluster = make(folder, "--examples", "no", "--threads", "1", "--election-ms", "3000", build=build)
         self.workers: list[subprocess.Popen[bytes]] = []
         self.last: dict[int, troupe.Position] = {}  # The last order of each shard.
         try:
@@ -112,14 +112,15 @@ class Shop:
             except troupe.Error as error:
                 raise RuntimeError(f"cannot place an order: {error}") from error
 
-    def round(self, count: int) -> Figures:
+    def round(self, count: int, limit: contextlib.AbstractContextManager[object] = contextlib.nullcontext()) -> Figures:
+        """`limit` is in force while the sagas run."""
         with troupe.Client(self.cluster.urls()) as client:
             since = str(client.page(position="end").position)
             with self._phase("plain", count) as plain:
                 asyncio.run(self._place(iter(range(self.placed, self.placed + count))))
             self.placed += count
             gate = self._spawn("saga")
-            with self._phase("saga", count) as saga:
+            with self._phase("saga", count) as saga, limit:
                 gate.close()
                 self._await_sagas(client)
         self.workers[-1].terminate()

@@ -2,7 +2,8 @@
 
 All nodes share this machine, so rates say little, and the CPU time of a command grows with the number of
 processes. The control is therefore a third as many separate clusters of three, under the same load at the same
-time. That is what perfect scaling would cost. Each node has one client, which is given only that node's URL.
+time. That is what perfect scaling would cost. Each cluster has one client. With the loads "small" and "http", each
+node has one, which is given only that node's URL.
 """
 import contextlib
 import json
@@ -19,7 +20,7 @@ from peers.wrk import need
 
 SHARDS = 64
 CALLERS = 85  # for each node
-ENTITIES = 1000  # of each client
+ENTITIES = 1000  # for each node
 
 
 class _Large(Cluster):
@@ -27,8 +28,8 @@ class _Large(Cluster):
         return ",".join(node.url for node in self.nodes[:3])
 
 
-def _bench(node: Node, prefix: str, entities: int, seconds: int) -> list[str]:
-    return [f"{BUILD}/cmd/troupe/troupe", "bench", "--url", node.url, "--callers", str(CALLERS),
+def _bench(node: Node, prefix: str, entities: int, seconds: int, callers: int = CALLERS) -> list[str]:
+    return [f"{BUILD}/cmd/troupe/troupe", "bench", "--url", node.url, "--callers", str(callers),
             "--entities", str(entities), "--prefix", prefix, "--seconds", f"{seconds}s"]
 
 
@@ -49,31 +50,34 @@ def _run(commands: list[list[str]]) -> int:
     return sum(result["commands"] if "commands" in result else result["count"] for result in results)
 
 
-def _load(clusters: list[_Large], seconds: int, http: bool) -> int:
-    return _run([_wrk(node, ENTITIES * len(cluster.nodes), seconds) if http
+def _load(clusters: list[_Large], seconds: int, load: str) -> int:
+    if load == "one":
+        return _run([_bench(cluster.nodes[0], "p", ENTITIES * len(cluster.nodes), seconds, CALLERS * len(cluster.nodes))
+                     for cluster in clusters])
+    return _run([_wrk(node, ENTITIES * len(cluster.nodes), seconds) if load == "http"
                  else _bench(node, f"p{number}-", ENTITIES, seconds)
                  for cluster in clusters for number, node in enumerate(cluster.nodes)])
 
 
-def _cost(data: str, build: str, sizes: list[int], seconds: int, http: bool) -> float:
+def _cost(data: str, build: str, sizes: list[int], seconds: int, load: str) -> float:
     """Returns the CPU time that all nodes together spend on a command, in microseconds."""
     with contextlib.ExitStack() as stack:
         stack.callback(shutil.rmtree, data, ignore_errors=True)
         clusters = []
         for number, size in enumerate(sizes):
             cluster = _Large(f"{data}/{number}", "--threads", "1", "--election-ms", "3000",
-                             *(["--http", "127.0.0.1:0"] if http else []),
+                             *(["--http", "127.0.0.1:0"] if load == "http" else []),
                              founding=("--shards", str(SHARDS // len(sizes))), build=build)
             clusters.append(stack.enter_context(contextlib.closing(cluster)))
             while len(cluster.nodes) < size:
                 cluster.add()
         for cluster in clusters:
             cluster.settle(400)
-        if http:  # This opens the accounts.
+        if load == "http":  # This opens the accounts.
             _run([_bench(cluster.nodes[0], "a", ENTITIES * len(cluster.nodes), 1) for cluster in clusters])
-        _load(clusters, 2, http)
+        _load(clusters, 2, load)
         spent = Spent(pid for cluster in clusters for pid in cluster.pids())
-        commands = _load(clusters, seconds, http)
+        commands = _load(clusters, seconds, load)
         threads = sum(map(Counter, spent.end()), Counter[str]())
     each = {name: used * 1e6 / commands for name, used in threads.items()}
     if os.environ.get("BENCH_THREADS"):
@@ -82,9 +86,9 @@ def _cost(data: str, build: str, sizes: list[int], seconds: int, http: bool) -> 
     return sum(each.values())
 
 
-def efficiency(data: str, build: str, nodes: int, seconds: int, http: bool) -> dict[str, float]:
+def efficiency(data: str, build: str, nodes: int, seconds: int, load: str) -> dict[str, float]:
     """Returns commands for each second of the nodes' CPU time: the cluster's as "value", the control's as "base"."""
-    if http:
+    if load == "http":
         need("HTTP", wrk="wrk")
-    return {"value": 1e6 / _cost(data, build, [nodes], seconds, http),
-            "base": 1e6 / _cost(data, build, [3] * (nodes // 3), seconds, http)}
+    return {"value": 1e6 / _cost(data, build, [nodes], seconds, load),
+            "base": 1e6 / _cost(data, build, [3] * (nodes // 3), seconds, load)}
