@@ -6,6 +6,8 @@
 #include "proto/field.h"
 #include "runtime/base/assert.h"
 
+#define ALWAYS_INLINE __attribute__((always_inline)) inline
+
 #define SENDER_BYTES 12u
 
 /* The field numbers of troupe.Event. */
@@ -43,7 +45,7 @@ static inline bool take_varint(const uint8_t **at, const uint8_t *end, uint64_t 
 	return take_varint_slowly(at, end, out);
 }
 
-__attribute__((always_inline)) static inline bool record_take_field(
+static ALWAYS_INLINE bool record_take_field(
 	const uint8_t **at, const uint8_t *end, struct field *out)
 {
 	uint64_t tag;

@@ -161,6 +161,8 @@ struct ac_type_backlog {
 /* Replaces the backlogs of one shard thread in the status. A type may occur more than once. */
 void ac_sessions_set_backlogs(struct ac_sessions *sessions, uint32_t thread,
 	const struct ac_type_backlog *list, size_t count);
+
+/* Merges `more` into the sum. */
 static inline void ac_backlog_add(struct ac_backlog *sum, struct ac_backlog more)
 {
 	sum->calls += more.calls;
