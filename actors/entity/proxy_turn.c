@@ -23,6 +23,7 @@
 #define CHECK_EVENTS  128u
 /* An entity that gets more turns than this after a load is warm, and its state is not cached. */
 #define CACHE_TURNS   4u
+#define CACHE_EVENTS  2u /* a shorter history is cheap to replay, and may never be loaded again */
 
 enum {
 	TURN_KEY = 1,
@@ -77,7 +78,7 @@ static uint64_t turn_save_at(struct ac_proxy *proxy)
 		return ac_snapshot_due_at(entity);
 	}
 	proxy->cache_turns--;
-	return proxy->seq + (proxy->seq == 0 || ac_state_cache_has(proxy->shard, entity->hash));
+	return proxy->seq + ac_state_cache_has(proxy->shard, entity->hash);
 }
 
 static void turn_give(struct ac_proxy *proxy, struct pr_buffer *text, uint64_t events)
@@ -340,7 +341,8 @@ static void history_tell(struct ac_proxy *proxy, uint64_t events, size_t bytes, 
 		const struct ac_host *host = proxy->shard->host;
 		const bool is_cached = proxy->history->read.is_cached;
 		const bool evicts = rt_thread_now_ms(host->thread) < host->proxies.caches_until_ms;
-		proxy->cache_turns = is_cached || evicts ? CACHE_TURNS : 0;
+		proxy->cache_turns =
+			is_cached || (evicts && proxy->seq >= CACHE_EVENTS) ? CACHE_TURNS : 0;
 		ac_entity_count_load(entity, is_cached);
 	}
 }

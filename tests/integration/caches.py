@@ -108,7 +108,7 @@ class States(OneShard):
         counter = Flexible("counter")
         self.addCleanup(Worker(self.node.url, counter, patience_ms=60000).close)
         for total in range(1, 13):
-            counter.replayed = 0 if total == 3 else counter.replayed
+            counter.replayed = 0 if total == 4 else counter.replayed
             answers = self.client.send_batch([wire.command("counter", id, "Add", {"n": 1}) for id in IDS[:20]])
             self.assertEqual([answer.payload for answer in answers], [{"total": total}] * 20)
         self.assertLess(counter.replayed, 100)  # Without the cache it is over 1,000.
