@@ -128,3 +128,12 @@ void mem_caches_crash(struct mem_disk *disk)
 		}
 	}
 }
+
+size_t mem_caches_bytes(const struct mem_disk *disk)
+{
+	size_t bytes = 0;
+	for (const struct ps_cache_file *file = disk->caches; file != NULL; file = file->next) {
+		bytes += mem_block_bytes(file) + mem_block_bytes(file->bytes);
+	}
+	return bytes;
+}

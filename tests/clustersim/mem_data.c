@@ -293,5 +293,5 @@ size_t mem_disk_bytes(const struct mem_disk *disk)
 		bytes += disk->store != NULL ? log_bytes(&disk->store->logs[i], synced) : 0;
 		bytes += disk->store != NULL ? mem_block_bytes(disk->store->timers[i].rows) : 0;
 	}
-	return bytes;
+	return mem_caches_bytes(disk) + bytes;
 }

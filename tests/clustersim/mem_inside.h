@@ -199,6 +199,7 @@ void mem_image_apply(struct mem_disk *disk, struct mem_ops *ops, uint32_t rounds
 void mem_caches_drop(struct mem_store *store, uint32_t shard);
 void mem_caches_erase(struct mem_disk *disk);
 void mem_caches_crash(struct mem_disk *disk);
+size_t mem_caches_bytes(const struct mem_disk *disk);
 /* mem_damage.c */
 /* Returns the error with which a read of that row fails. Only a log's rows have offsets. */
 rt_err mem_read(struct ps_store *base, enum ps_family family, uint32_t shard, uint64_t offset,
