@@ -217,7 +217,8 @@ void cs_day_check(struct cs *cs)
 	uint64_t third = cs->day.minutes / 3 * MINUTE;
 	uint64_t first = p99_us(cs, 0, third);
 	uint64_t last = p99_us(cs, 2 * third, 3 * third);
-	int64_t growth = most_bytes(cs, 2) - most_bytes(cs, 1);
+	/* A return to a level of the first third is no growth. */
+	int64_t growth = most_bytes(cs, 2) - most_bytes(cs, most_bytes(cs, 1) > most_bytes(cs, 0));
 	printf("in the last third memory grew by %" PRId64
 	       " bytes; p99 %.2f ms, in the first %.2f\n",
 		growth, (double)last / 1e3, (double)first / 1e3);
