@@ -35,7 +35,7 @@ static uint64_t cache_memory_share(const struct ac_host *host)
 
 static size_t cache_index_limit(const struct ac_host *host)
 {
-	return INDEX_MIN + cache_memory_share(host) / 4;
+	return INDEX_MIN + cache_memory_share(host) / 3;
 }
 
 static void cache_count_memory(struct ac_shard *shard)

@@ -9,7 +9,7 @@
  *
  * Threads: the thread that owns the shard. Reader threads write, load and compact the file, in one
  *          job at a time.
- * Limits:  the indexes of a thread's shards take up to a quarter of its memory_max, and count
+ * Limits:  the indexes of a thread's shards take up to a third of its memory_max, and count
  *          toward it. Their states take up to four times memory_max; a file is compacted when it
  *          has twice the size of its states. A full cache evicts states at random.
  */

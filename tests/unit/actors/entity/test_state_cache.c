@@ -108,7 +108,7 @@ static void a_full_cache_evicts(void **state)
 {
 	(void)state;
 	run(1, 650);     /* by the size of the states */
-	run(40000, 768); /* by the size of the index */
+	run(36000, 768); /* by the size of the index */
 }
 
 int main(void)
