@@ -58,7 +58,7 @@ def _commands():
     return [
         *row("many", "256 callers, 10,000 entities", "many256",
              ("before.rpc.many256", "before", 1.4),
-             ("redis.many64", "redis, 64 conn.", 5), ("redis.many256", "redis, 256 conn.", 3.5),
+             ("redis.many64", "redis, 64 conn.", 7), ("redis.many256", "redis, 256 conn.", 3.5),
              ("postgres.many64", "postgresql, 64 conn.", 8)),
         *row("hot", "256 callers, one entity", "hot256",
              ("redis.hot64", "redis, 64 conn.", 3.5), ("redis.hot256", "redis, 256 conn.", 2.3)),
@@ -80,7 +80,7 @@ def _together() -> list[Row]:
     return [
         *(Row("together.many", "256 callers, 10,000 accounts", (many, "value"), (peer, "value"), least=least,
               unit="txn/s", peer_name=name)
-          for peer, name, least in (("rpc.many256", "rpc.many", 0.2),
+          for peer, name, least in (("rpc.many256", "rpc.many", 0.25),
                                     ("postgres.transfers64", "postgresql, 64 conn.", 3),
                                     ("postgres.transfers256", "postgresql, 256 conn.", 3))),
         Row("together.many.refused", "of these, refused", (many, "refused")),
@@ -235,7 +235,7 @@ def _clusters():
     return [
         Row("cluster.many", "3 nodes, 256 callers", (three, "value"), least=40000, unit="cmd/s"),
         _before("cluster.many", (three, "value"), "cmd/s", least=1.6),
-        against("many", "", "value", "cmd/s"),
+        against("many", "", "value", "cmd/s", least=0.55),
         against("many.p50", "3 nodes, 256 callers, p50", "p50_us", "us"),
         against("many.p99", "3 nodes, 256 callers, p99", "p99_us", "us"),
         against("cpu", "CPU of all nodes per command", "nodes_us", "us"),
