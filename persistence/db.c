@@ -42,7 +42,7 @@ const char *ps_store_family_name(uint32_t index)
 	"max_total_wal_size=67108864;bytes_per_sync=1048576;"                          \
 	"max_background_flushes=1;max_background_compactions=" PS_COMPACTIONS_TEXT ";" \
 	"info_log_level=FATAL_LEVEL;keep_log_file_num=2;"                              \
-	"allow_concurrent_memtable_write=false;avoid_flush_during_shutdown=true;"      \
+	"avoid_flush_during_shutdown=true;"                                            \
 	"target_file_size_base=67108864;table_cache_numshardbits=2;"                   \
 	"level_compaction_dynamic_level_bytes=true;skip_stats_update_on_db_open=true;" \
 	"compression=kLZ4Compression;bottommost_compression=kZSTD;compression_opts={level=1};"
@@ -443,6 +443,7 @@ rt_err ps_db_open(struct ps_store *store, const char *dir, bool create, struct r
 	store->rocks.wal = rocksdb_writeoptions_create();
 	store->rocks.no_wal = rocksdb_writeoptions_create();
 	rocksdb_writeoptions_disable_WAL(store->rocks.no_wal, 1);
+	rocksdb_writeoptions_set_memtable_insert_hint_per_batch(store->rocks.no_wal, 1);
 	store->rocks.point = rocksdb_readoptions_create(); /* verify_checksums is the default */
 	char *message = NULL;
 	for (int tries = 0; tries < LOCK_TRIES; tries++) {

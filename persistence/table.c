@@ -130,15 +130,30 @@ rt_err ps_tables_move_in(struct ps_store *store, enum ps_family family, const ch
 	return ps_db_fail(store, message, info, "ingest");
 }
 
+rt_err ps_table_end(struct ps_table *table, struct rt_errinfo *info)
+{
+	return table->writer != NULL ? ps_table_finish(table, info) : end_batches(table, info);
+}
+
+rt_err ps_tables_ingest(
+	const struct ps_table *tables, size_t count, rt_err err, struct rt_errinfo *info)
+{
+	const char *paths[PS_TABLES_MAX];
+	const struct ps_table *any = NULL;
+	size_t files = 0;
+	RT_ASSERT(count <= PS_TABLES_MAX);
+	for (const struct ps_table *table = tables; table < tables + count; table++) {
+		if (table->path[0] != '\0' && err != RT_OK) {
+			(void)remove(table->path);
+		} else if (table->path[0] != '\0') {
+			paths[files++] = table->path;
+			any = table;
+		}
+	}
+	return any == NULL ? err : ps_tables_move_in(any->store, any->family, paths, files, info);
+}
+
 rt_err ps_table_ingest(struct ps_table *table, struct rt_errinfo *info)
 {
-	if (table->few) {
-		return end_batches(table, info);
-	}
-	if (table->writer == NULL) {
-		return RT_OK;
-	}
-	const char *path = table->path;
-	RT_TRY(ps_table_finish(table, info));
-	return ps_tables_move_in(table->store, table->family, &path, 1, info);
+	return ps_tables_ingest(table, 1, ps_table_end(table, info), info);
 }

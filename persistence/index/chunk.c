@@ -1,47 +1,32 @@
 /*
- * chunk.c - sorts a chunk of staged records, writes their derived rows, and advances the index
- * watermarks.
+ * chunk.c - collects staged records, divides them among the threads that write their rows, and
+ * advances the index watermarks.
  */
 #include "persistence/index/chunk.h"
 
 #include <stdlib.h>
 
-#include "persistence/index/id_list.h"
-#include "persistence/index/timer_write.h"
+#include "persistence/index/slice.h"
 #include "persistence/sweep/sweep.h"
 #include "persistence/sweep/sweep_rows.h"
-#include "persistence/table.h"
-#include "proto/wire.h"
+#include "persistence/timer.h"
+#include "persistence/together.h"
 #include "runtime/base/array.h"
 #include "runtime/base/hash.h"
 
-#define KEY_BYTES     6u    /* bytes of the sort key; enough for a command id's whole hash */
-#define PAIRS_PER_ROW 1024u /* records per index row; keeps a row within a block or two */
-
-/* A record with a copy of its sort key, so that sorting does not have to read the record. */
-struct chunk_item {
-	uint64_t key;
-	const struct ps_staged *staged;
-};
-
-/* The chunk's records sorted by shard. Within a shard they are in offset order until sort_shard
- * sorts them by the hash of their command id (`by_id`) or of their entity (`by_entity`). */
-struct chunk_order {
-	const struct ps_staged **sorted;
-	size_t cap;
-	struct chunk_item *keyed; /* radix sort buffer, twice the size of a shard's records */
-	size_t keyed_cap;
-};
+/* How many records are worth another thread. Tables need more, because each slice adds files. */
+#define TABLE_RECORDS 16384u
+#define ROW_RECORDS   1024u
+_Static_assert(PS_CHUNK_SLICES <= PS_TABLES_MAX, "the tables of a chunk are ingested at once");
 
 struct ps_chunk {
 	struct ps_store *store;
-	const struct ps_staged **items; /* in order of arrival */
-	size_t count, cap;
-	struct chunk_order by_id, by_entity;
+	const struct ps_staged **items;  /* in order of arrival */
+	const struct ps_staged **sorted; /* by shard, and then by offset */
+	size_t count, cap, sorted_cap;
 	uint64_t *last;  /* per shard: highest offset added, or 0 if none */
 	uint16_t *wipes; /* per shard: its log's wipe count when the added records were queued */
-	size_t *start;   /* per shard: its position for the counting sort */
-	rocksdb_writebatch_t *batch;
+	size_t *start;   /* per shard, and one more: its position in `sorted` */
 };
 
 static size_t tags_size(const struct ps_record *record)
@@ -97,11 +82,21 @@ size_t ps_staged_bytes(const struct ps_staged *staged)
 	       ~(size_t)7;
 }
 
+/* An entity's own timers come before the rows of a transaction, so the first row decides. */
+static bool has_only_locks(struct rt_bytes timers)
+{
+	struct rt_bytes packed;
+	struct ps_timer first;
+	return timers.size > 0 && ps_timers_next(&timers, &packed, &first) &&
+	       rt_bytes_is(first.pid, PS_TOGETHER_PID);
+}
+
 void ps_staged_put(
 	struct ps_staged *at, uint32_t shard, uint64_t offset, const struct ps_record *record)
 {
 	*at = (struct ps_staged){.offset = offset, .shard = (uint16_t)shard};
 	if (record->kind != PS_KIND_COMMAND) {
+		at->is_awaited = true;
 		(void)staged_put_sweep(at, record);
 		return;
 	}
@@ -125,6 +120,7 @@ void ps_staged_put(
 	}
 	at->tags_size = (uint32_t)(end - (at->bytes + record->pid.size));
 	at->timers_size = (uint32_t)record->timers.size;
+	at->has_only_locks = has_only_locks(record->timers);
 	rt_bytes_put(end, record->timers);
 }
 
@@ -135,18 +131,13 @@ struct ps_chunk *ps_chunk_new(struct ps_store *store)
 	chunk->last = RT_MUST(calloc(store->log_count, sizeof(*chunk->last)));
 	chunk->wipes = RT_MUST(calloc(store->log_count, sizeof(*chunk->wipes)));
 	chunk->start = RT_MUST(calloc(store->log_count + 1u, sizeof(*chunk->start)));
-	chunk->batch = rocksdb_writebatch_create();
 	return chunk;
 }
 
 void ps_chunk_free(struct ps_chunk *chunk)
 {
-	rocksdb_writebatch_destroy(chunk->batch);
 	free(chunk->items);
-	free(chunk->by_id.sorted);
-	free(chunk->by_id.keyed);
-	free(chunk->by_entity.sorted);
-	free(chunk->by_entity.keyed);
+	free(chunk->sorted);
 	free(chunk->last);
 	free(chunk->wipes);
 	free(chunk->start);
@@ -157,8 +148,7 @@ static bool chunk_reserve(struct ps_chunk *chunk)
 {
 	const size_t count = chunk->count + 1;
 	return RT_ARRAY_RESERVE(chunk->items, chunk->cap, count) &&
-	       RT_ARRAY_RESERVE(chunk->by_id.sorted, chunk->by_id.cap, count) &&
-	       RT_ARRAY_RESERVE(chunk->by_entity.sorted, chunk->by_entity.cap, count);
+	       RT_ARRAY_RESERVE(chunk->sorted, chunk->sorted_cap, count);
 }
 
 /* Takes the records of a shard out of the chunk. */
@@ -220,265 +210,14 @@ static void sort_by_shard(struct ps_chunk *chunk)
 	uint32_t shards = chunk->store->log_count;
 	memset(start, 0, (shards + 1u) * sizeof(*start));
 	for (size_t i = 0; i < chunk->count; i++) {
-		start[chunk->items[i]->shard + 1u]++;
+		start[chunk->items[i]->shard]++;
 	}
 	for (uint32_t i = 0; i < shards; i++) {
 		start[i + 1] += start[i];
 	}
-	for (size_t i = 0; i < chunk->count; i++) {
-		const size_t at = start[chunk->items[i]->shard]++;
-		chunk->by_id.sorted[at] = chunk->by_entity.sorted[at] = chunk->items[i];
+	for (size_t i = chunk->count; i-- > 0;) {
+		chunk->sorted[--start[chunk->items[i]->shard]] = chunk->items[i];
 	}
-	/* start[i] is now the index after shard i's last record. */
-}
-
-/* Sorts a shard's records by the hash of their command id, or of their entity. The radix sort is
- * stable, so records with equal hashes stay in offset order. */
-static const struct ps_staged **sort_shard(
-	struct ps_chunk *chunk, uint32_t shard, bool by_id, size_t *out_count)
-{
-	size_t begin = shard == 0 ? 0 : chunk->start[shard - 1];
-	size_t count = *out_count = chunk->start[shard] - begin;
-	struct chunk_order *order = by_id ? &chunk->by_id : &chunk->by_entity;
-	const struct ps_staged **items = &order->sorted[begin];
-	if (count < 2) {
-		return items;
-	}
-	RT_ARRAY_GROW(order->keyed, order->keyed_cap, 2 * count);
-	struct chunk_item *from = order->keyed;
-	struct chunk_item *to = from + count;
-	for (size_t i = 0; i < count; i++) {
-		from[i] = (struct chunk_item){by_id ? items[i]->hash : items[i]->entity, items[i]};
-	}
-	for (unsigned shift = 0; shift < 8 * KEY_BYTES; shift += 8) {
-		size_t start[UINT8_MAX + 2] = {0};
-		for (size_t i = 0; i < count; i++) {
-			start[(uint8_t)(from[i].key >> shift) + 1]++;
-		}
-		for (unsigned i = 0; i < UINT8_MAX; i++) {
-			start[i + 1] += start[i];
-		}
-		for (size_t i = 0; i < count; i++) {
-			to[start[(uint8_t)(from[i].key >> shift)]++] = from[i];
-		}
-		struct chunk_item *done = to;
-		to = from;
-		from = done;
-	}
-	for (size_t i = 0; i < count; i++) {
-		items[i] = from[i].staged;
-	}
-	return items;
-}
-
-static rt_err chunk_added(struct ps_chunk *chunk, struct rt_errinfo *info)
-{
-	return rocksdb_writebatch_count(chunk->batch) < (int)PS_ROWS_PER_BATCH
-		       ? RT_OK
-		       : ps_db_write(chunk->store, chunk->batch, info);
-}
-
-static bool same_entity(const struct ps_staged *a, const struct ps_staged *b)
-{
-	return a->entity == b->entity && a->pid_size == b->pid_size &&
-	       memcmp(a->bytes, b->bytes, a->pid_size) == 0;
-}
-
-/* Encodes one index row from consecutive records of items[0]'s entity. Returns how many it used. */
-static size_t index_row(const struct ps_staged **items, size_t count, uint8_t *value, size_t *size)
-{
-	uint8_t *at = value;
-	uint64_t offset = 0;
-	uint64_t seq = items[0]->first_seq;
-	size_t used = 0;
-	while (used < count && used < PAIRS_PER_ROW && same_entity(items[0], items[used]) &&
-		items[used]->first_seq == seq) {
-		at = pr_varint_put(at, items[used]->offset - offset);
-		at = pr_varint_put(at, items[used]->events);
-		offset = items[used]->offset;
-		seq += items[used]->events;
-		used++;
-		RT_ASSERT(used == count || items[used]->offset > offset ||
-			  items[used]->shard != items[0]->shard ||
-			  !same_entity(items[0], items[used]));
-	}
-	*size = (size_t)(at - value);
-	return used;
-}
-
-/* `items` are the records that one new index row covers. A row's key is that of its first record.
- * Deletes any row whose key is that of a later item: a crash may have left such rows above the
- * watermark, and they would overlap the new row. */
-static rt_err drop_stale(struct ps_chunk *chunk, const struct ps_staged **items, size_t count,
-	struct rt_errinfo *info)
-{
-	uint64_t end = chunk->store->shards[items[0]->shard].chunk_end;
-	for (size_t i = 1; i < count && items[i]->offset <= end; i++) {
-		uint8_t key[PS_KEY_NAMED];
-		size_t size = ps_key_named(key, items[i]->shard,
-			rt_bytes_of(items[i]->bytes, items[i]->pid_size), items[i]->first_seq);
-		rocksdb_writebatch_delete_cf(chunk->batch, chunk->store->rocks.family[PS_INDEX],
-			(const char *)key, size);
-		RT_TRY(chunk_added(chunk, info));
-	}
-	return RT_OK;
-}
-
-static rt_err write_index(struct ps_chunk *chunk, const struct ps_staged **items, size_t count,
-	struct rt_errinfo *info)
-{
-	uint8_t key[PS_KEY_NAMED];
-	uint8_t value[PAIRS_PER_ROW * 16];
-	for (size_t i = 0; i < count;) {
-		size_t size;
-		const struct ps_staged *first = items[i];
-		if (first->events == 0) {
-			/* A record without events needs no row in the entity index; its command id
-			 * is in the column family for deduplication. */
-			i++;
-			continue;
-		}
-		size_t used = index_row(&items[i], count - i, value, &size);
-		size_t key_size = ps_key_named(key, first->shard,
-			rt_bytes_of(first->bytes, first->pid_size), first->first_seq);
-		rocksdb_writebatch_put_cf(chunk->batch, chunk->store->rocks.family[PS_INDEX],
-			(const char *)key, key_size, (const char *)value, size);
-		RT_TRY(chunk_added(chunk, info));
-		RT_TRY(drop_stale(chunk, &items[i], used, info));
-		i += used;
-	}
-	return RT_OK;
-}
-
-static int by_pid(const void *left, const void *right)
-{
-	const struct ps_staged *a = ((const struct chunk_item *)left)->staged;
-	const struct ps_staged *b = ((const struct chunk_item *)right)->staged;
-	return rt_bytes_compare(
-		rt_bytes_of(a->bytes, a->pid_size), rt_bytes_of(b->bytes, b->pid_size));
-}
-
-/* Writes the entities in the order of their keys. Neighbours in the memtable's skip list share most
- * of their search path, which is then in the CPU's cache. */
-static rt_err write_shard_index(struct ps_chunk *chunk, uint32_t shard, struct rt_errinfo *info)
-{
-	size_t count, entities = 0;
-	const struct ps_staged **items = sort_shard(chunk, shard, false, &count);
-	if (count < 2) {
-		return write_index(chunk, items, count, info);
-	}
-	struct chunk_item *firsts =
-		chunk->by_entity.keyed; /* `key` is a position in `items` here */
-	for (size_t i = 0; i < count; i++) {
-		if (i == 0 || items[i]->entity != items[i - 1]->entity) {
-			firsts[entities++] = (struct chunk_item){i, items[i]};
-		}
-	}
-	qsort(firsts, entities, sizeof(*firsts), by_pid);
-	for (const struct chunk_item *first = firsts; first < firsts + entities; first++) {
-		size_t end = first->key + 1;
-		while (end < count && items[end]->entity == first->staged->entity) {
-			end++;
-		}
-		RT_TRY(write_index(chunk, items + first->key, end - first->key, info));
-	}
-	return RT_OK;
-}
-
-static void write_shard_ids(struct ps_chunk *chunk, struct ps_table *table, uint32_t shard)
-{
-	uint8_t key[PS_KEY_ID_LIST];
-	const size_t begin = shard == 0 ? 0 : chunk->start[shard - 1];
-	size_t count = chunk->start[shard] - begin;
-	/* Encode the list first, while the records are still in the order of their offsets. */
-	const struct rt_bytes list = ps_id_list_encode(
-		ps_store_index_watermark(chunk->store, shard), &chunk->by_id.sorted[begin], count);
-	const struct ps_staged **items = sort_shard(chunk, shard, true, &count);
-	for (size_t i = 0; i < count; i++) {
-		if (items[i]->has_id) {
-			ps_table_put(table,
-				ps_key_dedupe(key, shard, items[i]->hash, items[i]->offset),
-				rt_bytes_of("\1", 1));
-		}
-	}
-	ps_table_put(table, ps_key_id_list(key, shard, chunk->last[shard]), list);
-	rt_bytes_free(list);
-}
-
-static rt_err write_dedupe(struct ps_chunk *chunk, struct rt_errinfo *info)
-{
-	struct ps_table table;
-	ps_table_init(&table, chunk->store, PS_DEDUPE, chunk->count + 1);
-	for (uint32_t shard = 0; shard < chunk->store->log_count; shard++) {
-		if (chunk->last[shard] != 0) {
-			write_shard_ids(chunk, &table, shard);
-		}
-	}
-	return ps_table_ingest(&table, info);
-}
-
-struct tag_row {
-	struct rt_bytes tag;
-	uint32_t shard;
-	uint64_t offset;
-};
-
-static int by_tag(const void *left, const void *right)
-{
-	const struct tag_row *a = left;
-	const struct tag_row *b = right;
-	if (a->shard != b->shard) {
-		return a->shard < b->shard ? -1 : 1;
-	}
-	int order = rt_bytes_compare(a->tag, b->tag);
-	if (order != 0) {
-		return order;
-	}
-	return a->offset < b->offset ? -1 : a->offset > b->offset;
-}
-
-static size_t collect_tags(const struct ps_chunk *chunk, struct tag_row *rows)
-{
-	size_t count = 0;
-	for (size_t i = 0; i < chunk->count; i++) {
-		const struct ps_staged *item = chunk->items[i];
-		const uint8_t *at = item->bytes + item->pid_size;
-		const uint8_t *end = at + item->tags_size;
-		for (; at < end; at += 1 + *at) {
-			if (rows != NULL) {
-				rows[count] = (struct tag_row){
-					rt_bytes_of(at + 1, *at), item->shard, item->offset};
-			}
-			count++;
-		}
-	}
-	return count;
-}
-
-static rt_err write_tags(struct ps_chunk *chunk, struct rt_errinfo *info)
-{
-	size_t count = collect_tags(chunk, NULL);
-	if (count == 0) {
-		return RT_OK;
-	}
-	struct tag_row *rows = calloc(count, sizeof(*rows));
-	if (rows == NULL) {
-		return rt_errinfo_set(info, RT_E_NOMEM, "out of memory");
-	}
-	(void)collect_tags(chunk, rows);
-	qsort(rows, count, sizeof(*rows), by_tag);
-	struct ps_table table;
-	ps_table_init(&table, chunk->store, PS_TAGS, count);
-	for (size_t i = 0; i < count; i++) {
-		if (i > 0 && by_tag(&rows[i - 1], &rows[i]) == 0) {
-			continue; /* two events of one record share this tag; one row is enough */
-		}
-		uint8_t key[PS_KEY_NAMED];
-		size_t size = ps_key_named(key, rows[i].shard, rows[i].tag, rows[i].offset);
-		ps_table_put(&table, rt_bytes_of(key, size), rt_bytes_of("", 0));
-	}
-	free(rows);
-	return ps_table_ingest(&table, info);
 }
 
 static void chunk_put_offset(
@@ -491,74 +230,93 @@ static void chunk_put_offset(
 }
 
 /* Stores the chunk's last offset in each shard before any index row is written, so that after a
- * crash drop_stale knows how far leftover rows may reach. */
+ * crash slice.c knows how far leftover rows may reach. */
 static rt_err write_open(struct ps_chunk *chunk, struct rt_errinfo *info)
 {
+	rocksdb_writebatch_t *batch = rocksdb_writebatch_create();
 	for (uint32_t shard = 0; shard < chunk->store->log_count; shard++) {
 		uint8_t key[PS_KEY_WATERMARK + 1];
 		if (chunk->last[shard] > chunk->store->shards[shard].chunk_end) {
-			chunk_put_offset(chunk->store, chunk->batch,
-				ps_key_watermark(key, shard, true), chunk->last[shard]);
+			chunk_put_offset(chunk->store, batch, ps_key_watermark(key, shard, true),
+				chunk->last[shard]);
 		}
 	}
-	return ps_db_write(chunk->store, chunk->batch, info);
-}
-
-static rt_err write_tags_and_timers(struct ps_chunk *chunk, struct rt_errinfo *info)
-{
-	RT_TRY(write_tags(chunk, info));
-	return ps_timers_write(chunk->store, chunk->items, chunk->count, info);
-}
-
-static rt_err write_all_index(struct ps_chunk *chunk, struct rt_errinfo *info)
-{
-	RT_TRY(write_open(chunk, info));
-	for (uint32_t shard = 0; shard < chunk->store->log_count; shard++) {
-		RT_TRY(write_shard_index(chunk, shard, info));
-	}
-	return ps_db_write(chunk->store, chunk->batch, info);
+	const rt_err err = ps_db_write(chunk->store, batch, info);
+	rocksdb_writebatch_destroy(batch);
+	return err;
 }
 
 struct chunk_job {
-	struct ps_chunk *chunk;
-	_Atomic bool failed;
-	rt_err err[PS_CHUNK_PARTS];
-	struct rt_errinfo info[PS_CHUNK_PARTS];
+	struct ps_slice slices[PS_CHUNK_SLICES];
+	struct ps_table ids[PS_CHUNK_SLICES], tags[PS_CHUNK_SLICES];
+	rt_err err[PS_CHUNK_SLICES];
+	struct rt_errinfo info[PS_CHUNK_SLICES];
 };
 
-/* Writes one of the three sets of rows that are derived from a chunk of records: command ids, tags
- * and timers, or the entity index. If the disk was full, all three are written again, which is
- * idempotent. */
-static void chunk_write_part(void *arg, size_t index)
+static void job_write_tables(void *arg, size_t i)
 {
-	static rt_err (*const parts[PS_CHUNK_PARTS])(struct ps_chunk *, struct rt_errinfo *) = {
-		write_dedupe, write_tags_and_timers, write_all_index};
 	struct chunk_job *job = arg;
-	if (!job->failed) {
-		job->err[index] = parts[index](job->chunk, &job->info[index]);
-	}
-	if (job->err[index] != RT_OK) {
-		job->failed = true;
-	}
+	job->err[i] =
+		ps_slice_write_tables(&job->slices[i], &job->ids[i], &job->tags[i], &job->info[i]);
 }
 
-static rt_err chunk_write_rows(struct ps_chunk *chunk, struct rt_errinfo *info)
+static void job_write_rows(void *arg, size_t i)
 {
-	if (chunk->start[chunk->store->log_count - 1] == 0) {
-		/* No record of the chunk needs rows, so only the watermarks advance. On a full
-		 * disk, skip the lists of command ids (id_list.h) rather than block: a gap in them
-		 * only slows down the next start. */
-		return ps_store_space_low(chunk->store) ? RT_OK : write_dedupe(chunk, info);
+	struct chunk_job *job = arg;
+	job->err[i] = ps_slice_write_rows(&job->slices[i], &job->info[i]);
+}
+
+/* Divides the shards into slices of about equal size, one for every `records` records but no more
+ * than there are threads, and runs `write` for each. */
+static rt_err chunk_run(const struct ps_chunk *chunk, struct chunk_job *job, size_t records,
+	void (*write)(void *job, size_t index), struct rt_errinfo *info)
+{
+	struct ps_store *store = chunk->store;
+	const size_t more = chunk->count / (records + 1), limit = store->index_pool.limit;
+	const size_t count = 1 + (more < limit ? more : limit);
+	for (uint32_t i = 0, to = 0; i < count; i++) {
+		const uint32_t from = to;
+		while (to < store->log_count &&
+			(i + 1 == count || chunk->start[to] < chunk->count * (i + 1) / count)) {
+			to++;
+		}
+		job->slices[i] = (struct ps_slice){.store = store,
+			.from = from,
+			.to = to,
+			.records = chunk->sorted,
+			.start = chunk->start,
+			.last = chunk->last};
 	}
-	struct chunk_job job = {.chunk = chunk};
-	ps_pool_run(&chunk->store->index_pool, PS_CHUNK_PARTS, chunk_write_part, &job);
+	ps_pool_run(&store->index_pool, count, write, job);
 	rt_err err = RT_OK;
-	for (size_t i = 0; i < PS_CHUNK_PARTS; i++) {
-		if (job.err[i] != RT_OK && (err == RT_OK || err == RT_E_NOSPACE)) {
-			err = rt_errinfo_set(info, job.err[i], "%s", job.info[i].text);
+	for (size_t i = 0; i < count; i++) {
+		ps_slice_done(&job->slices[i]);
+		if (job->err[i] != RT_OK && (err == RT_OK || err == RT_E_NOSPACE)) {
+			err = rt_errinfo_set(info, job->err[i], "%s", job->info[i].text);
 		}
 	}
 	return err;
+}
+
+/* Writes the tables first: on a full disk they fail without harm, while a memtable that cannot be
+ * flushed fails the store. A retry writes everything again, which is idempotent. */
+static rt_err chunk_write_rows(struct ps_chunk *chunk, struct rt_errinfo *info)
+{
+	if (chunk->count == 0 && ps_store_space_low(chunk->store)) {
+		/* No record of the chunk needs rows, so only the watermarks advance. Skip the lists
+		 * of command ids (id_list.h) rather than block: a gap in them only slows down the
+		 * next start. */
+		return RT_OK;
+	}
+	struct chunk_job job = {0};
+	rt_err err = chunk_run(chunk, &job, TABLE_RECORDS, job_write_tables, info);
+	err = ps_tables_ingest(job.ids, PS_CHUNK_SLICES, err, info);
+	err = ps_tables_ingest(job.tags, PS_CHUNK_SLICES, err, info);
+	if (err != RT_OK || chunk->count == 0) {
+		return err;
+	}
+	RT_TRY(write_open(chunk, info));
+	return chunk_run(chunk, &job, ROW_RECORDS, job_write_rows, info);
 }
 
 static rt_err chunk_write_all(struct ps_chunk *chunk, struct rt_errinfo *info)

@@ -30,7 +30,9 @@ struct ps_staged {
 	uint16_t pid_size;
 	uint16_t wipes; /* low 16 bits of the log's wipe count when the record was queued */
 	bool has_id;
-	uint8_t bytes[]; /* pid, tags, timers */
+	bool is_awaited; /* not a command, but for example a sweep, which applies once indexed */
+	bool has_only_locks; /* all timers are locks and verdicts of transactions */
+	uint8_t bytes[];     /* pid, tags, timers */
 };
 
 /* ps_staged_size returns the bytes to reserve for a staged record, a multiple of 8. ps_staged_put
@@ -38,16 +40,17 @@ struct ps_staged {
 size_t ps_staged_size(const struct ps_record *record);
 size_t ps_staged_bytes(const struct ps_staged *staged);
 /* Returns the record's weight in the limits on chunk size and backlog, which bound memory. Timers
- * add weight, because the shard's leader also holds them until the record is indexed. */
+ * add weight, because the shard's leader also holds them until the record is indexed. It does not
+ * hold released locks. Those never reach the index if the same chunk sets and clears them. */
 static inline uint32_t ps_staged_weight(const struct ps_staged *staged)
 {
-	return 1 + staged->timers_size / 32;
+	return 1 + staged->timers_size / (staged->has_only_locks ? 256 : 32);
 }
 void ps_staged_put(
 	struct ps_staged *at, uint32_t shard, uint64_t offset, const struct ps_record *record);
 
-/* A chunk is written in three parallel parts: command ids, index rows, and tags with timers. */
-#define PS_CHUNK_PARTS 3u
+/* The most threads that write one chunk, each the rows of some shards. */
+#define PS_CHUNK_SLICES 8u
 
 struct ps_chunk;
 struct ps_chunk *ps_chunk_new(struct ps_store *store);

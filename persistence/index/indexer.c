@@ -8,6 +8,7 @@
 #include <sys/prctl.h>
 
 #include "persistence/index/chunk.h"
+#include "persistence/index/chunk_age.h"
 #include "persistence/index/snapshots.h"
 #include "persistence/tuning.h"
 #include "runtime/base/assert.h"
@@ -77,10 +78,10 @@ struct ps_indexer {
 	struct ps_chunk *chunk;
 	/* blocks of queued records that are fully read, but that `chunk` still points into */
 	struct block *held;
-	uint64_t pending;  /* records in the chunk, including those without rows */
-	uint64_t since_ms; /* when the first pending record was added */
-	uint64_t unsaved;  /* records indexed since the index was last flushed */
-	uint64_t kept_ms;  /* when housekeeping last ran */
+	uint64_t pending; /* records in the chunk, including those without rows */
+	struct ps_chunk_age age;
+	uint64_t unsaved; /* records indexed since the index was last flushed */
+	uint64_t kept_ms; /* when housekeeping last ran */
 	/* how often the journal had been synced when the file SYNCED (journal/synced.h) was last
 	 * synced */
 	uint64_t syncs;
@@ -315,8 +316,9 @@ static void drain_stage(struct ps_indexer *indexer, struct ps_stage *stage)
 			}
 			block->taken += ps_staged_bytes(staged);
 			if (indexer->pending == 0) {
-				indexer->since_ms = rt_clock_now_ms();
+				indexer->age = (struct ps_chunk_age){.since_ms = rt_clock_now_ms()};
 			}
+			indexer->age.is_awaited |= staged->is_awaited;
 			indexer->pending += ps_staged_weight(staged);
 		}
 		/* `next` was read before the block's `published` size (`end`), so if there is a
@@ -434,8 +436,10 @@ static bool write_ripe(struct ps_indexer *indexer, bool now)
 			drain_stage(indexer, &indexer->stages[i]);
 		}
 		bool full = indexer->pending >= PS_CHUNK_RECORDS;
-		bool old = rt_clock_now_ms() - indexer->since_ms >= PS_CHUNK_MS;
-		bool ripe = indexer->pending > 0 && (full || old || now);
+		bool ripe = indexer->pending > 0 &&
+			    (full || now ||
+				    ps_chunk_is_old(
+					    &indexer->age, indexer->pending, rt_clock_now_ms()));
 		if (ripe && !write_chunk(indexer)) {
 			return false;
 		}
@@ -495,7 +499,7 @@ rt_err ps_indexer_start(
 	indexer->snapshots_tail = &indexer->snapshots;
 	indexer->chunk = ps_chunk_new(store);
 	const uint32_t helpers = threads / PS_THREADS_PER_HELPER;
-	store->index_pool.limit = helpers < PS_CHUNK_PARTS ? helpers : PS_CHUNK_PARTS - 1;
+	store->index_pool.limit = helpers < PS_CHUNK_SLICES ? helpers : PS_CHUNK_SLICES - 1;
 	indexer->stages = RT_MUST(aligned_alloc(RT_CACHELINE, threads * sizeof(*indexer->stages)));
 	memset(indexer->stages, 0, threads * sizeof(*indexer->stages));
 	indexer->stage_count = threads;

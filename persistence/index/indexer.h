@@ -5,7 +5,7 @@
  *
  * Threads: stage and flush on the thread that owns the shard, in offset order for each shard.
  * Memory:  staging copies what the indexer needs, and passes it on in blocks.
- * Limits:  a chunk is written at PS_CHUNK_RECORDS records, or after PS_CHUNK_MS. With
+ * Limits:  a chunk is written at PS_CHUNK_RECORDS records, or when it is old (chunk_age.h). With
  *          PS_BACKLOG_RECORDS records waiting (ps_indexer_backlog), the writer waits for the
  *          indexer.
  * Failure: on a full disk the indexer retries until there is space. If it is stopped meanwhile, the

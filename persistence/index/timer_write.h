@@ -3,7 +3,7 @@
  *
  * Order:   a shard's records must be passed in offset order. Repeating the work from any earlier
  *          record, as after a crash, gives the same rows.
- * Threads: one thread at a time for each store.
+ * Threads: one thread at a time for each shard.
  */
 #ifndef PERSISTENCE_INDEX_TIMER_WRITE_H
 #define PERSISTENCE_INDEX_TIMER_WRITE_H

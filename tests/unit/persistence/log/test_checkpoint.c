@@ -393,7 +393,7 @@ static void helper_threads_write_the_same_files_and_rows(void **state)
 	ps_indexer_stop(indexer);
 	ps_checkpointer_stop(checkpointer);
 	assert_int_equal(store->checkpoint_pool.thread_count, 3);
-	assert_int_equal(store->index_pool.thread_count, 2);
+	assert_int_equal(store->index_pool.thread_count, 3);
 	for (uint32_t shard = 0; shard < WORLD_LOGS; shard++) {
 		char pid[32], id[32];
 		uint64_t found;
