@@ -185,7 +185,9 @@ static rt_err legacy_copy_shard(
 		ps_journal_begin(journal, 1 + run->count, page.bytes, info);
 		ps_journal_add_run(journal, run);
 		for (uint64_t i = 0; i < run->count; i++) {
-			(void)ps_journal_add_record(journal, shard, run->from + i, page.records[i]);
+			const struct ps_log_row row = {
+				.shard = shard, .offset = run->from + i, .record = page.records[i]};
+			(void)ps_journal_add_record(journal, &row);
 			rt_bytes_free(page.records[i]);
 		}
 		RT_TRY(err);

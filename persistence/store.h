@@ -117,6 +117,7 @@ struct ps_log_row {
 	/* True if this record and all earlier ones are known to be committed, even though they are
 	 * not yet staged for the indexer. */
 	bool committed;
+	uint64_t hash; /* the record's rt_hash, or 0 to have it computed */
 };
 /* Appends log rows and meta rows atomically: after a crash, all or none are present. Call it on the
  * writer thread only.

@@ -56,11 +56,15 @@ size_t ps_group_find_head(struct rt_bytes bytes, uint64_t salt)
 
 /* ---- entries ---- */
 
-static uint64_t group_add(uint64_t *sum, const uint8_t *bytes, size_t size)
+static uint64_t group_add_hash(uint64_t *sum, uint64_t hash)
 {
-	uint64_t hash = rt_hash(bytes, size);
 	*sum = rt_hash_mix(*sum + hash) + 1;
 	return hash;
+}
+
+static uint64_t group_add(uint64_t *sum, const uint8_t *bytes, size_t size)
+{
+	return group_add_hash(sum, rt_hash(bytes, size));
 }
 
 static uint32_t group_record_check(uint64_t hash, uint32_t shard, uint64_t offset)
@@ -79,12 +83,13 @@ size_t ps_group_put_run(uint8_t out[PS_ENTRY_HEAD], uint64_t *sum, const struct 
 	return (size_t)(at - out);
 }
 
-size_t ps_group_put_record(uint8_t out[PS_ENTRY_HEAD], uint64_t *sum, uint32_t shard,
-	uint64_t offset, struct rt_bytes record)
+size_t ps_group_put_record(uint8_t out[PS_ENTRY_HEAD], uint64_t *sum, const struct ps_log_row *row)
 {
+	const struct rt_bytes record = row->record;
 	RT_ASSERT(record.size > 0 && record.size <= PS_RECORD_MAX);
-	uint32_t check =
-		group_record_check(group_add(sum, record.data, record.size), shard, offset);
+	const uint64_t hash = row->hash != 0 ? row->hash : rt_hash(record.data, record.size);
+	const uint32_t check =
+		group_record_check(group_add_hash(sum, hash), row->shard, row->offset);
 	return (size_t)(ps_put_u32(pr_varint_put(out, record.size), check) - out);
 }
 

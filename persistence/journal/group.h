@@ -69,8 +69,7 @@ size_t ps_group_find_head(struct rt_bytes bytes, uint64_t salt);
 /* Each of these writes an entry's header, returns the header's size, and adds the whole entry to
  * the checksum *sum. */
 size_t ps_group_put_run(uint8_t out[PS_ENTRY_HEAD], uint64_t *sum, const struct ps_run *run);
-size_t ps_group_put_record(uint8_t out[PS_ENTRY_HEAD], uint64_t *sum, uint32_t shard,
-	uint64_t offset, struct rt_bytes record);
+size_t ps_group_put_record(uint8_t out[PS_ENTRY_HEAD], uint64_t *sum, const struct ps_log_row *row);
 size_t ps_group_put_meta(uint8_t out[PS_ENTRY_HEAD], uint64_t *sum, const struct ps_meta_row *row);
 /* Returns true if the checksum that precedes the record matches this record, shard and offset. */
 bool ps_group_record_is_good(uint32_t shard, uint64_t offset, struct rt_bytes record);

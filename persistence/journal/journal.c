@@ -145,12 +145,12 @@ void ps_journal_add_run(struct ps_journal *journal, const struct ps_run *run)
 	journal_put(journal, head, ps_group_put_run(head, &journal->draft.sum, run));
 }
 
-uint64_t ps_journal_add_record(
-	struct ps_journal *journal, uint32_t shard, uint64_t offset, struct rt_bytes record)
+uint64_t ps_journal_add_record(struct ps_journal *journal, const struct ps_log_row *row)
 {
 	struct ps_draft *draft = &journal->draft;
 	uint8_t head[PS_ENTRY_HEAD];
-	journal_put(journal, head, ps_group_put_record(head, &draft->sum, shard, offset, record));
+	const struct rt_bytes record = row->record;
+	journal_put(journal, head, ps_group_put_record(head, &draft->sum, row));
 	uint64_t at = journal->at + draft->written + draft->used - PS_RECORD_CHECK;
 	journal_put(journal, record.data, record.size);
 	return ps_place_of(journal->segments[journal->current], at, record.size);

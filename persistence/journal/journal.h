@@ -103,8 +103,7 @@ void ps_journal_begin(
 void ps_journal_add_run(struct ps_journal *journal, const struct ps_run *run);
 /* Adds a record to the group, and returns its position in the journal and its size, packed by
  * ps_place_of. */
-uint64_t ps_journal_add_record(
-	struct ps_journal *journal, uint32_t shard, uint64_t offset, struct rt_bytes record);
+uint64_t ps_journal_add_record(struct ps_journal *journal, const struct ps_log_row *row);
 void ps_journal_add_meta(struct ps_journal *journal, const struct ps_meta_row *row);
 /* Ends the group, which is readable from now on, and durable after ps_journal_sync. */
 RT_NODISCARD rt_err ps_journal_end(struct ps_journal *journal);

@@ -12,6 +12,7 @@
 #include "persistence/log/checkpoint.h"
 #include "runtime/base/array.h"
 #include "runtime/base/background.h"
+#include "runtime/base/hash.h"
 
 #define ROUNDS_KEPT   64u /* maximum released rounds that are kept for reuse */
 #define STALL_STEP_NS UINT64_C(250000000)
@@ -210,9 +211,24 @@ static void writer_run_done(struct rt_thread *thread, struct rt_post *post)
 	round->done(round, round->result);
 }
 
+/* Computes the records' checksums on the shard thread. That pays only if many shard threads share
+ * the writer, which is otherwise the less busy thread. */
+static void round_hash(struct ps_round *round)
+{
+	for (uint32_t i = 0; i < round->entry_count; i++) {
+		struct ps_entry *entry = &round->entries[i];
+		if (entry->kind == PS_ROW_RECORD) {
+			entry->hash = rt_hash(round->bytes + entry->pos, entry->size);
+		}
+	}
+}
+
 void ps_writer_submit(struct ps_writer *writer, struct ps_round *round)
 {
 	RT_ASSERT(round->done != NULL && round->writer == writer);
+	if (rt_system_thread_count(writer->system) >= PS_THREADS_PER_HELPER) {
+		round_hash(round);
+	}
 	round->post.run = writer_run_done;
 	round->next = NULL;
 	uv_mutex_lock(&writer->thread.lock);
@@ -280,7 +296,7 @@ static size_t sort_rows(struct ps_writer *writer, const struct ps_round *rounds)
 				writer->rows[start[entry->shard]++] = (struct ps_log_row){
 					entry->shard, entry->kind, entry->offset,
 					rt_bytes_of(round->bytes + entry->pos, entry->size),
-					entry->committed};
+					entry->committed, entry->hash};
 			}
 		}
 	}

@@ -38,6 +38,7 @@ struct ps_entry {
 	/* True if the log is known to be committed up to this record. The caller sets it before
 	 * submit. */
 	bool committed;
+	uint64_t hash; /* private to writer.c */
 };
 
 struct ps_round {

@@ -277,8 +277,10 @@ static rt_err carry_tail(struct ps_store *store, uint32_t shard, struct rt_errin
 		fetch.places[0] = tail->places[i];
 		err = ps_journal_fetch(journal, &fetch, info);
 		if (err == RT_OK) {
-			ps_tail_push(&carried, ps_journal_add_record(journal, shard, tail->from + i,
-						       fetch.records[0]));
+			const struct ps_log_row row = {.shard = shard,
+				.offset = tail->from + i,
+				.record = fetch.records[0]};
+			ps_tail_push(&carried, ps_journal_add_record(journal, &row));
 		}
 	}
 	err = err == RT_OK ? ps_journal_end(journal) : err;

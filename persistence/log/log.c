@@ -9,6 +9,9 @@
 #include "persistence/read/reader.h"
 #include "runtime/base/clock.h"
 
+#define AHEAD       3u   /* how many records ahead the writer prefetches */
+#define AHEAD_BYTES 256u /* of each; the CPU fetches the rest by itself */
+
 struct ps_change {
 	struct ps_run run;
 	uint64_t first; /* the log's first offset after the batch */
@@ -136,6 +139,14 @@ static rt_err plan_batch(struct ps_store *store, struct log_batch *batch, struct
 
 /* ---- writing the plan, under the journal's lock ---- */
 
+/* Another core has written the records, and in another order. */
+static void log_prefetch(struct rt_bytes record)
+{
+	for (size_t at = 0; at < record.size && at < AHEAD_BYTES; at += RT_CACHELINE) {
+		__builtin_prefetch(record.data + at);
+	}
+}
+
 static rt_err log_write_group(
 	struct ps_store *store, const struct log_batch *batch, struct rt_errinfo *info)
 {
@@ -160,8 +171,10 @@ static rt_err log_write_group(
 		ps_journal_add_run(journal, &change->run);
 		for (uint64_t j = 0; j < change->run.count; j++) {
 			struct ps_kept *kept = &plan->kept[change->kept + j];
-			kept->place = ps_journal_add_record(
-				journal, change->run.shard, kept->row->offset, kept->row->record);
+			if (change->kept + j + AHEAD < plan->kept_count) {
+				log_prefetch(kept[AHEAD].row->record);
+			}
+			kept->place = ps_journal_add_record(journal, kept->row);
 		}
 	}
 	for (size_t i = 0; i < batch->meta_count; i++) {

@@ -32,7 +32,8 @@ static void written_is_whole(struct rt_bytes bytes)
 		rt_bytes_of(bytes.data, 1), rt_bytes_of(bytes.data + 1, bytes.size - 1)};
 	uint64_t sum = 0;
 	size_t size = ps_group_put_run(entries, &sum, &run);
-	size += ps_group_put_record(entries + size, &sum, run.shard, run.from, bytes);
+	size += ps_group_put_record(entries + size, &sum,
+		&(struct ps_log_row){.shard = run.shard, .offset = run.from, .record = bytes});
 	memcpy(entries + size, bytes.data, bytes.size);
 	size += bytes.size;
 	size += ps_group_put_meta(entries + size, &sum, &row);

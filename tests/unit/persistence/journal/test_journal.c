@@ -51,7 +51,8 @@ static void append_bytes(struct bed *bed, struct rt_bytes record, uint64_t count
 	bed->segment[number] = journal->segments[journal->current]->number;
 	ps_journal_add_run(journal, &(struct ps_run){.from = number, .count = count});
 	for (uint64_t i = 0; i < count; i++) {
-		bed->place[number + i] = ps_journal_add_record(journal, 0, number + i, record);
+		bed->place[number + i] = ps_journal_add_record(
+			journal, &(struct ps_log_row){.offset = number + i, .record = record});
 	}
 	assert_err(ps_journal_end(journal), RT_OK);
 }
