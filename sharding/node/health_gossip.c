@@ -14,7 +14,7 @@
 #define TIME_BYTES 6u /* size of the wall clock time (ms, little endian) after the frame's kind */
 #define HEAD_BYTES (1u + TIME_BYTES)
 
-void sh_health_post(struct sh_node *node, struct rt_bytes text)
+void sh_health_post(struct sh_node *node, struct rt_bytes text, uint32_t round, uint32_t rounds)
 {
 	if (text.size == 0 || text.size > SH_HEALTH_BYTES) {
 		return;
@@ -22,7 +22,8 @@ void sh_health_post(struct sh_node *node, struct rt_bytes text)
 	uint8_t *frame = RT_MUST(malloc(HEAD_BYTES + text.size));
 	frame[0] = SH_FRAME_HEALTH;
 	memcpy(rt_put_le(frame + 1, rt_clock_wall_ms(), TIME_BYTES), text.data, text.size);
-	(void)sh_peers_send_all(node->membership.peers, rt_bytes_of(frame, HEAD_BYTES + text.size));
+	sh_peers_gossip(
+		node->membership.peers, rt_bytes_of(frame, HEAD_BYTES + text.size), round, rounds);
 	free(frame);
 }
 

@@ -32,8 +32,9 @@ struct sh_health {
 	int64_t ahead_ms;
 };
 
-/* Sends this node's health report to every connected node. */
-void sh_health_post(struct sh_node *node, struct rt_bytes text);
+/* Sends this node's health report to the nodes whose turn it is (fanout.h). The node must have
+ * peers. */
+void sh_health_post(struct sh_node *node, struct rt_bytes text, uint32_t round, uint32_t rounds);
 /* Fills out with the health of up to `capacity` nodes, this node included, and returns their
  * number. The caller takes ownership of each report's text. */
 uint32_t sh_health_take(struct sh_node *node, struct sh_health *out, uint32_t capacity);

@@ -13,6 +13,7 @@
 #include "runtime/base/version.h"
 #include "sharding/cluster/version.h"
 #include "sharding/node/crash_log.h"
+#include "sharding/node/fanout.h"
 #include "sharding/node/inboxes.h"
 #include "sharding/node/peers_core.h"
 #include "sharding/repair/repair.h"
@@ -263,6 +264,18 @@ static bool peers_take_node(
 	return member->node != peers->node->self.node && (hang_up || url[0] != '\0');
 }
 
+static bool peers_share_shard(const Troupe__Cluster__ClusterState *state, uint64_t a, uint64_t b)
+{
+	for (size_t i = 0; i < state->n_placements; i++) {
+		const Troupe__Cluster__Placement *shard = state->placements[i];
+		if (rt_array_has_u64(shard->replicas, shard->n_replicas, a) &&
+			rt_array_has_u64(shard->replicas, shard->n_replicas, b)) {
+			return true;
+		}
+	}
+	return false;
+}
+
 void sh_peers_nodes(struct sh_peers *peers, const Troupe__Cluster__ClusterState *state)
 {
 	Troupe__Cluster__Member *const *members = state->members;
@@ -275,8 +288,11 @@ void sh_peers_nodes(struct sh_peers *peers, const Troupe__Cluster__ClusterState 
 	uv_mutex_unlock(&peers->lock);
 	for (size_t i = 0; i < state->n_members; i++) {
 		char url[SH_PEERS_TEXT_MAX];
+		const bool is_neighbour =
+			peers_share_shard(state, peers->node->self.node, members[i]->node);
 		uv_mutex_lock(&peers->lock);
 		bool connect = peers_take_node(peers, members[i], url);
+		sh_peers_find(peers, members[i]->node)->is_neighbour = is_neighbour;
 		uv_mutex_unlock(&peers->lock);
 		if (connect) {
 			peers_connect(peers, members[i]->node, url);
@@ -387,6 +403,25 @@ uint32_t sh_peers_send_all(struct sh_peers *peers, struct rt_bytes frame)
 		count += wire->send(wire->arg, node, SH_LANE_CALL, frame) == RT_OK;
 	}
 	return count;
+}
+
+void sh_peers_gossip(struct sh_peers *peers, struct rt_bytes frame, uint32_t round, uint32_t rounds)
+{
+	const struct sh_wire *wire = sh_peers_wire(peers);
+	struct sh_fanout_peer all[SH_CLUSTER_KNOWN_MAX];
+	uint32_t count = 0;
+	uv_mutex_lock(&peers->lock);
+	for (uint32_t i = 0; i < peers->known_count && count < SH_CLUSTER_KNOWN_MAX; i++) {
+		const struct sh_known_peer *known = &peers->known[i];
+		if (wire->up(wire->arg, known->node)) {
+			all[count++] = (struct sh_fanout_peer){known->node, known->is_neighbour};
+		}
+	}
+	uv_mutex_unlock(&peers->lock);
+	count = sh_fanout_choose(all, count, round, rounds);
+	for (uint32_t i = 0; i < count; i++) {
+		(void)wire->send(wire->arg, all[i].node, SH_LANE_CALL, frame);
+	}
 }
 
 uint32_t sh_peers_living(struct sh_peers *peers, uint64_t *out, uint32_t capacity)

@@ -52,6 +52,10 @@ void sh_peers_mute(struct sh_peers *peers);
 /* Sends the frame on the CALL lane to every connected node. Returns the number of those nodes, or 0
  * if peers is NULL. */
 uint32_t sh_peers_send_all(struct sh_peers *peers, struct rt_bytes frame);
+/* Like sh_peers_send_all, but only to the nodes whose turn it is (fanout.h). With 1 for `rounds`,
+ * that is all of them. */
+void sh_peers_gossip(
+	struct sh_peers *peers, struct rt_bytes frame, uint32_t round, uint32_t rounds);
 /* Fills out with up to `capacity` other members that are not dead, and returns their number. */
 uint32_t sh_peers_living(struct sh_peers *peers, uint64_t *out, uint32_t capacity);
 /* Implements sh_health_take: fills out with the health of up to `capacity` nodes, and returns their

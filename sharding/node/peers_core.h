@@ -21,6 +21,7 @@ struct sh_known_peer {
 	char version[SH_BUILD_TEXT_MAX + 1];
 	uint32_t feature_level; /* from the last handshake, if `greeted` */
 	bool greeted, hung_up, left, up;
+	bool is_neighbour;       /* the cluster table places a shard on both nodes */
 	struct sh_health health; /* health.text is owned by this struct */
 };
 

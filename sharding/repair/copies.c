@@ -40,6 +40,7 @@
 /* interval for resending this store's stamp (its progress, see copies.h) to the peers while it is
  * unchanged */
 #define REPEAT_MS     1000u
+#define TELL_ROUNDS   20u /* a node that shares no shard with this one gets one stamp in so many */
 
 struct sh_copies {
 	struct sh_node *node;
@@ -60,6 +61,8 @@ struct sh_copies {
 	uint64_t told_ms;
 	/* the store's progress counter (timelines.h) as last sent to the peers */
 	uint64_t told;
+	uint32_t round; /* stamps sent so far */
+	bool is_stopping;
 	/* the stored value of ROW_DIVERGED: for each group, the leader that has contradicted this
 	 * node's committed log */
 	uint8_t *saved_rivals;
@@ -361,12 +364,13 @@ static void copies_tell(struct sh_copies *copies, const struct sh_stamp *stamp, 
 {
 	struct sh_peers *peers = copies->node->membership.peers;
 	char frame[1 + SH_STAMP_MAX + 1];
-	if (!copies->is_writing &&
-		(stamp->progress != copies->told || now_ms >= copies->told_ms + REPEAT_MS)) {
+	if (!copies->is_writing && (copies->is_stopping || stamp->progress != copies->told ||
+					   now_ms >= copies->told_ms + REPEAT_MS)) {
 		snprintf(frame, sizeof(frame), "%c%" PRIx64 ",%" PRIx64 ",%" PRIx64 ",%s",
 			SH_FRAME_STAMP, stamp->era, stamp->timeline, stamp->progress,
 			sh_peers_url(peers));
-		(void)sh_peers_send_all(peers, rt_bytes_str(frame));
+		sh_peers_gossip(peers, rt_bytes_str(frame), copies->round++,
+			copies->is_stopping ? 1 : TELL_ROUNDS);
 		copies->told = stamp->progress;
 		copies->told_ms = now_ms;
 	}
@@ -413,6 +417,7 @@ void sh_copies_start(struct sh_copies *copies)
 void sh_copies_stop(struct sh_copies *copies)
 {
 	rt_timer_stop(rt_thread_self(), &copies->timer);
+	copies->is_stopping = true;
 	if (sh_peers_has_others(copies->node->membership.peers)) {
 		copies_step(copies);
 	}

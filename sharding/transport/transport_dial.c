@@ -303,14 +303,14 @@ static void outbound_watch(struct sh_outbound *outbound, uint64_t now)
 		outbound_fail(outbound, "the node stopped responding to pings", now);
 		return;
 	}
-	uint64_t spoke = outbound->heard > outbound->pinged ? outbound->heard : outbound->pinged;
-	if (now >= spoke + transport->silence / 4) {
+	/* All connections ping at the same moments, so that the thread wakes once for all. */
+	const uint64_t period = (transport->silence + 3) / 4, moment = now - now % period;
+	if (outbound->heard < moment && outbound->pinged < moment) {
 		outbound->pinged = now;
 		sh_outbound_ping(outbound);
-		spoke = now;
 	}
 	sh_transport_note_due(transport, outbound->heard + transport->silence);
-	sh_transport_note_due(transport, spoke + transport->silence / 4);
+	sh_transport_note_due(transport, moment + period);
 }
 
 static void outbound_hear(struct sh_outbound *outbound, uint64_t now)

@@ -292,7 +292,8 @@ static const char *inbound_read(struct sh_inbound *inbound, uint64_t now, bool *
 	}
 	/* A ping may be stuck behind a large frame on a slow line, so any bytes count as a sign of
 	 * life. */
-	if (pinged || now >= inbound->ponged + inbound->transport->silence / 4) {
+	if (pinged || (inbound->hello->lane == SH_LANE_RAFT &&
+			      now >= inbound->ponged + inbound->transport->silence / 4)) {
 		inbound_pong(inbound, now);
 	}
 	if (pause_full(inbound)) {

@@ -37,6 +37,7 @@ struct td_alerts {
 	struct td_peer_rules peer_rules;
 	struct td_alert_list own; /* the alerts in this node's last gossip message */
 	uint32_t logged;          /* one bit for each kind that has been logged as active */
+	uint32_t gossip_round;
 	struct td_status_probe probe;
 
 	/* thread.lock guards the fields below. Only the alerts thread may read them without the
@@ -190,12 +191,15 @@ static void alerts_receive_gossip(struct td_alerts *alerts, const json_t *status
 	}
 }
 
-static void alerts_send_gossip(struct td_alerts *alerts, bool leaving)
+static void alerts_send_gossip(struct td_alerts *alerts, bool is_last, bool leaving)
 {
 	if (alerts->peer_rules.count > 0) {
 		struct pr_buffer text = {0};
 		td_peer_rules_print_gossip(&alerts->peer_rules, &alerts->own, leaving, &text);
-		sh_health_post(alerts->options.node, rt_bytes_of(text.data, text.size));
+		sh_health_post(alerts->options.node, rt_bytes_of(text.data, text.size),
+			alerts->gossip_round++,
+			is_last ? 1
+				: td_peer_rules_gossip_rounds(&alerts->peer_rules, &alerts->own));
 		pr_buffer_clear(&text);
 	}
 }
@@ -304,7 +308,7 @@ static void alerts_check(struct td_alerts *alerts)
 	td_alert_list_add_all(&alerts->own, &instant);
 	td_alert_list_add_all(&alerts->own, &lasting);
 	td_peer_rules_check(&alerts->peer_rules, &alerts->subject, &lasting);
-	alerts_send_gossip(alerts, false);
+	alerts_send_gossip(alerts, false, false);
 	alerts_log_all(alerts, &lasting);
 	alerts_publish(alerts, instant, lasting);
 	json_decref(status);
@@ -360,7 +364,7 @@ void td_alerts_stop(struct td_alerts *alerts, bool on_purpose)
 		return;
 	}
 	rt_background_stop(&alerts->thread);
-	alerts_send_gossip(alerts, on_purpose);
+	alerts_send_gossip(alerts, true, on_purpose);
 }
 
 void td_alerts_free(struct td_alerts *alerts)

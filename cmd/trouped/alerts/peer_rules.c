@@ -27,6 +27,9 @@
 #define SLOWER_TIMES    4u
 #define SLOWER_MS       100u
 #define TOLD_OF_A_KIND  4u
+#define CALM_CHECKS     3u
+/* A peer may miss one turn when the turns are dealt anew, and the gossip must still be fresh. */
+#define GOSSIP_ROUNDS   (STALE_CHECKS / 2)
 
 /* ---- membership ---- */
 
@@ -317,7 +320,20 @@ void td_peer_rules_check(struct td_peer_rules *peers, const struct td_alert_subj
 	peer_rules_check_clocks(peers, subject, out);
 }
 
-/* ---- JSON ---- */
+/* ---- gossip and status ---- */
+
+/* Gossip without news only shows that this node still serves. A clock that has jumped is news for
+ * all, because old and new readings together would give a wrong median. */
+uint32_t td_peer_rules_gossip_rounds(struct td_peer_rules *peers, const struct td_alert_list *own)
+{
+	bool has_news = own->count > 0 || peers->read_ms >= SLOWER_MS;
+	for (const struct td_peer_health *one = peers->all; one < peers->all + peers->count;
+		one++) {
+		has_news = has_news || !one->linked || one->gossip == NULL ||
+			   llabs(one->ahead_ms) >= OFF_MS;
+	}
+	return td_sustained_for(&peers->calm, !has_news, CALM_CHECKS) ? GOSSIP_ROUNDS : 1;
+}
 
 void td_peer_rules_print_gossip(const struct td_peer_rules *peers, const struct td_alert_list *own,
 	bool leaving, struct pr_buffer *out)

@@ -36,6 +36,7 @@ struct td_peer_rules {
 	uint64_t self;
 	uint64_t read_ms; /* how long a read from this node's disk takes */
 	uint32_t count, off, slow;
+	uint32_t calm; /* consecutive checks without news for the other nodes */
 	struct td_peer_health all[TD_PEER_RULES_MAX];
 };
 
@@ -59,6 +60,9 @@ void td_peer_rules_check_lag(
  * in a row. */
 bool td_peer_rules_reads_are_slow(struct td_peer_rules *peers, uint64_t read_ms);
 
+/* Returns within how many checks this node's gossip must reach every peer: 1 while it has news.
+ * Call it once for each check. */
+uint32_t td_peer_rules_gossip_rounds(struct td_peer_rules *peers, const struct td_alert_list *own);
 /* Appends this node's gossip message, with its own alerts. */
 void td_peer_rules_print_gossip(const struct td_peer_rules *peers, const struct td_alert_list *own,
 	bool leaving, struct pr_buffer *out);

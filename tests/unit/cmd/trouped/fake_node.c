@@ -151,9 +151,9 @@ void sh_node_status_brief(struct sh_node *node, struct pr_buffer *out)
 	*out = (struct pr_buffer){0};
 }
 
-void sh_health_post(struct sh_node *node, struct rt_bytes text)
+void sh_health_post(struct sh_node *node, struct rt_bytes text, uint32_t round, uint32_t rounds)
 {
-	(void)node, (void)text;
+	(void)node, (void)text, (void)round, (void)rounds;
 }
 
 uint64_t sh_health_time_read(struct sh_node *node)

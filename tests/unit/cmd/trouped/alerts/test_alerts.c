@@ -254,6 +254,25 @@ static uint32_t heard_at(struct news n2, struct news n3)
 
 static const struct news well = {"{'ahead':{'1':0}}", 0}, away = {NULL, 0};
 
+static uint32_t gossip_rounds(struct news n3, const struct td_alert_list *own)
+{
+	hear(well, n3);
+	return td_peer_rules_gossip_rounds(&neighbours, own);
+}
+
+static void news_and_its_end_go_to_all_nodes_at_once(void **state)
+{
+	const struct td_alert_list none = {0}, one = {.count = 1};
+	const struct news news[] = {well, away, {well.text, -9000}};
+	(void)state;
+	for (size_t i = 0; i < 3; i++) {
+		assert_int_equal(gossip_rounds(news[i], i == 0 ? &one : &none), 1);
+		assert_int_equal(gossip_rounds(well, &none), 1);
+		assert_int_equal(gossip_rounds(well, &none), 1);
+		assert_int_equal(gossip_rounds(well, &none), 5);
+	}
+}
+
 static void a_node_that_may_be_back_soon_has_a_minute(void **state)
 {
 	assert_int_equal(heard_at(well, away), 60); /* starting, or of an earlier release */
@@ -521,6 +540,7 @@ int main(void)
 		CASE(workers_are_saturated_once_calls_keep_waiting),
 		CASE(an_outdated_projection_is_a_trouble_only_if_nobody_writes_its_database),
 		CASE(a_users_error_is_cut_between_characters_and_stays_on_one_line),
+		CASE(news_and_its_end_go_to_all_nodes_at_once),
 		CASE(reads_are_slow_if_most_peers_stay_far_quicker),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
