@@ -123,6 +123,10 @@ static inline uint8_t *pr_varint_put(uint8_t *at, uint64_t value)
  * exceeds 64 bits. */
 static inline const uint8_t *pr_varint_get(const uint8_t *at, const uint8_t *end, uint64_t *out)
 {
+	if (at < end && *at < 0x80) { /* Most tags and lengths have one byte. */
+		*out = *at;
+		return at + 1;
+	}
 	uint64_t value = 0;
 	for (unsigned shift = 0; at < end && shift < 64; shift += 7) {
 		uint8_t byte = *at++;

@@ -379,7 +379,7 @@ struct ac_state_checks *ac_state_checks_new(struct ac_host *host,
 	struct ac_state_checks *checks = RT_MUST(calloc(1, sizeof(*checks)));
 	checks->host = host;
 	checks->retire = retire;
-	checks->port = (struct ac_request_port){host->thread, submit, arg, CALL_MS};
+	checks->port = (struct ac_request_port){host->thread, submit, arg, CALL_MS, false};
 	TAILQ_INIT(&checks->queues);
 	rt_timer_init(&checks->timer, checks_begin);
 	host->proxies.sample = checks_sample;

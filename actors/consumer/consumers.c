@@ -356,7 +356,7 @@ struct ac_consumers *ac_consumers_new(const struct ac_consumers_options *options
 	struct ac_consumers *host = RT_MUST(calloc(1, sizeof(*host)));
 	host->options = *options;
 	host->port = (struct ac_request_port){
-		options->thread, options->submit, options->arg, REQUEST_MS};
+		options->thread, options->submit, options->arg, REQUEST_MS, false};
 	rt_random_seed(&host->random, options->seed);
 	rt_timer_init(&host->timer, consumers_tick);
 	TAILQ_INIT(&host->consumers);

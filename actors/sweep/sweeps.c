@@ -602,7 +602,7 @@ struct ac_sweeps *ac_sweeps_new(const struct ac_sweeps_options *options)
 		1, sizeof(*sweeps) + (options->shard_count + 1) * sizeof(struct shard_sweeps)));
 	sweeps->options = *options;
 	sweeps->port = (struct ac_request_port){
-		options->host->thread, options->submit, options->arg, CALL_MS};
+		options->host->thread, options->submit, options->arg, CALL_MS, false};
 	rt_timer_init(&sweeps->timer, sweeps_run);
 	TAILQ_INIT(&sweeps->queue);
 	return sweeps;

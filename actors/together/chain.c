@@ -85,6 +85,9 @@ static void chain_release(struct ac_txn *txn, const struct pr_answer *from)
 	ac_part_conclude(txn, &record, &together, packed);
 	txn->state = AC_TXN_ENDING;
 	txn->is_out = true;
+	txn->call.out.offset = txn->shard->tail + 1;
+	/* Respond first, because the calls that the release resumes may drop the shard. */
+	ac_response_send_early(txn);
 	ac_lock_release(&txn->lock, &txn->call, &record, fails && prepared.event_count > 0);
 }
 
@@ -136,7 +139,9 @@ void ac_chain_request(
 		.name = rt_bytes_str(AC_PART_COMMAND),
 		.payload = step,
 		.trace.maker = PR_TRACE_NODE};
-	ac_request_send(&txn->home->port, &txn->request, &in, done, txn);
+	struct ac_request_port port = txn->home->port;
+	port.is_local = txn->state == AC_TXN_LOCKED && txn->target_shard == txn->shard->index;
+	ac_request_send(&port, &txn->request, &in, done, txn);
 }
 
 void ac_chain_send(struct ac_txn *txn)

@@ -108,7 +108,13 @@ static const char *part_prepare(struct ac_txn *txn, struct ac_entity *entity,
 	call->out.seq = entity->seq + decision->event_count;
 	call->out.events = decision->event_count;
 	ac_reply_put(call, decision->reply_type, decision->reply, NULL);
-	ac_shard_hold(txn->shard, AC_PENDING_RECORD, offset, entity, call);
+	if (txn->target_shard == txn->shard->index) {
+		/* The next part's record follows in this log, so it cannot commit without the lock. */
+		txn->is_out = false;
+		ac_chain_send(txn);
+	} else {
+		ac_shard_hold(txn->shard, AC_PENDING_RECORD, offset, entity, call);
+	}
 	return NULL;
 }
 
@@ -131,7 +137,10 @@ static const char *part_write(struct ac_entity *entity, struct ac_call *call,
 	const struct ac_key key = ac_key_of(entity->hash, call->in.command_id);
 	ac_part_conclude(txn, head, together, packed);
 	const char *wrong = ac_decision_append(entity, call, &key, head, decision);
-	txn->state = wrong == NULL ? AC_TXN_ENDING : txn->state;
+	if (wrong == NULL) {
+		txn->state = AC_TXN_ENDING;
+		ac_response_send_early(txn);
+	}
 	return wrong;
 }
 

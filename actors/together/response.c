@@ -212,7 +212,7 @@ static void response_complete(struct ac_txn *txn)
 	ac_txn_free(txn);
 }
 
-void ac_response_send(struct ac_txn *txn)
+static void response_add_own(struct ac_txn *txn)
 {
 	const struct ps_together *together = &txn->part.together;
 	const bool is_wanted = together->code == TROUPE__CODE__CODE_OK ||
@@ -220,13 +220,31 @@ void ac_response_send(struct ac_txn *txn)
 	if (is_wanted && txn->message.size > 0) {
 		ac_response_add(txn, together->position, &txn->call.out);
 	}
+}
+
+static void response_send_verdict(struct ac_txn *txn)
+{
+	response_add_own(txn);
+	ac_response_verdict(txn->shard, response_take_caller(txn), &txn->part.together,
+		txn->call.out.offset, &txn->answers);
+}
+
+void ac_response_send_early(struct ac_txn *txn)
+{
+	if (txn->caller != NULL && ac_request_is_local(txn->caller)) {
+		response_send_verdict(txn);
+	}
+}
+
+void ac_response_send(struct ac_txn *txn)
+{
 	if (ac_txn_is_first(txn)) {
+		response_add_own(txn);
 		response_complete(txn);
 		return;
 	}
 	if (txn->caller != NULL) {
-		ac_response_verdict(txn->shard, response_take_caller(txn), together,
-			txn->call.out.offset, &txn->answers);
+		response_send_verdict(txn);
 	}
 	ac_txn_free(txn);
 }

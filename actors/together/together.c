@@ -284,7 +284,10 @@ struct ac_together *ac_together_new(const struct ac_together_options *options)
 	struct ac_together *together = RT_MUST(malloc(sizeof(*together)));
 	const size_t logs = (size_t)options->shard_count + 1;
 	*together = (struct ac_together){.options = *options,
-		.port = {options->host->thread, options->submit, options->arg, ATTEMPT_MS},
+		.port = {.thread = options->host->thread,
+			.submit = options->submit,
+			.arg = options->arg,
+			.timeout_ms = ATTEMPT_MS},
 		.shards = RT_MUST(calloc(logs, sizeof(*together->shards))),
 		.sources = RT_MUST(calloc(logs, sizeof(*together->sources)))};
 	for (uint32_t i = 0; i < logs; i++) {

@@ -239,7 +239,10 @@ void ac_response_add(struct ac_txn *txn, uint32_t position, const struct pr_answ
  * first part, it may need to fetch the other parts' responses from their stored records
  * beforehand. */
 void ac_response_send(struct ac_txn *txn);
-/* Responds to a "$Part" with a committed verdict, and with the responses in `answers`. */
+/* Gives the previous part the verdict before its record is committed, if that part is in the same
+ * shard. Its release then follows the verdict in the log, and cannot commit without it. */
+void ac_response_send_early(struct ac_txn *txn);
+/* Responds to a "$Part" with a verdict, and with the responses in `answers`. */
 void ac_response_verdict(struct ac_shard *shard, struct ac_call *call,
 	const struct ps_together *verdict, uint64_t offset, struct pr_buffer *answers);
 /* Fails the caller's call, if there is a caller. The transaction itself continues. */

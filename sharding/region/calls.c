@@ -13,6 +13,7 @@
  * A call from another node is served, held while this node is about to serve, or else gets the
  * response "moved".
  */
+#include "actors/consumer/feed/request.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/container.h"
 #include "sharding/find/find.h"
@@ -252,6 +253,9 @@ void sh_calls_route(struct sh_region *region, struct ac_call *call)
 	if (sh_region_is_dropped(region)) {
 		/* The region has stopped its shards, so the shard fails the call and says why. */
 		ac_shard_call(&group->shard, call);
+	} else if (ac_request_is_void(call)) {
+		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE, "the call was cancelled");
+		sh_calls_answer(region, call);
 	} else if (calls_take_anywhere(group, call)) {
 		/* calls_take_anywhere has handled the call. */
 	} else if (call->in.stale && sh_calls_is_read(call) && sh_group_is_member(group) &&
@@ -266,7 +270,7 @@ void sh_calls_route(struct sh_region *region, struct ac_call *call)
 		calls_not_here(group, call);
 	} else {
 		uint64_t node = sh_leader_target(group);
-		if (node != 0) {
+		if (node != 0 && !ac_request_is_local(call)) {
 			sh_forwards_send(group, call, node);
 		} else {
 			sh_calls_hold(group, call);

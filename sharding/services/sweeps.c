@@ -155,7 +155,7 @@ struct sh_sweeps *sh_sweeps_new(struct sh_node *node)
 	sweeps->node = node;
 	sweeps->port = (struct ac_request_port){
 		rt_system_thread(node->system, node->shard_count % node->thread_count),
-		sh_node_submit_for, node, CALL_MS};
+		sh_node_submit_for, node, CALL_MS, false};
 	rt_timer_init(&sweeps->timer, sh_sweeps_tick);
 	return sweeps;
 }

@@ -78,6 +78,15 @@ class OneNode(unittest.TestCase):
                           for events in shown}, {(shown[0][-1]["together"], 8, "eight")})
         self.assertNotIn("together", shown[0][0])
 
+    def test_the_parts_of_one_shard_share_their_sync(self):
+        client = self.enterContext(wire.RetryingClient(self.enterContext(Node(args=["--shards", "1"])).url))
+        names = accounts(client, 200, 1)
+        before = client.status()["store"]["syncs"]
+        for _ in range(100):
+            together(client, transfer(*names, 1))
+        self.assertLess(client.status()["store"]["syncs"] - before, 300)
+        self.assertEqual(balances(client, names), [100, 101])
+
     def test_a_failure_in_any_place_changes_nothing_and_names_its_part(self):
         failures = [(wire.REFUSED, "WithdrawAtm", {"amount": 11}), (wire.CONFLICT, "Deposit", {"expected": 7}),
                     (wire.NOT_FOUND, "Dposit", {}), (wire.BAD_REQUEST, "Deposit", {"amount": "much"})]

@@ -14,6 +14,7 @@ struct ac_request {
 	struct ac_request **slot; /* NULL if the request was cancelled */
 	ac_request_done *done;
 	void *owner;
+	bool is_local;
 	uint8_t bytes[]; /* copies of the call's strings and payload */
 };
 
@@ -48,7 +49,8 @@ void ac_request_send(const struct ac_request_port *port, struct ac_request **slo
 		.thread = port->thread,
 		.slot = slot,
 		.done = done,
-		.owner = owner};
+		.owner = owner,
+		.is_local = port->is_local};
 	if (port->timeout_ms != 0) {
 		request->call.deadline_ms = rt_thread_now_ms(port->thread) + port->timeout_ms;
 	}
@@ -128,4 +130,14 @@ void ac_request_cancel(struct ac_request **slot)
 		(*slot)->slot = NULL;
 		*slot = NULL;
 	}
+}
+
+bool ac_request_is_local(const struct ac_call *call)
+{
+	return call->done == request_answered && ((const struct ac_request *)call)->is_local;
+}
+
+bool ac_request_is_void(const struct ac_call *call)
+{
+	return ac_request_is_local(call) && ((const struct ac_request *)call)->slot == NULL;
 }

@@ -19,6 +19,9 @@ struct ac_request_port {
 	void (*submit)(void *arg, struct ac_call *chain);
 	void *arg;
 	uint32_t timeout_ms; /* 0 sets no deadline */
+	/* The requests are for a shard that `thread` leads. They are never forwarded, and do not
+	 * start once they are cancelled. */
+	bool is_local;
 };
 
 typedef void ac_request_done(void *owner, const struct ac_call *call);
@@ -46,5 +49,8 @@ void ac_request_stored_progress(const struct ac_request_port *port, struct ac_re
 void *ac_request_state(const struct ac_call *call, const ProtobufCMessageDescriptor *descriptor);
 /* Cancels a request, so that its `done` does not run. Does nothing if *slot is NULL. */
 void ac_request_cancel(struct ac_request **slot);
+/* Return true if the call is a local request, and if it is one that has been cancelled. */
+bool ac_request_is_local(const struct ac_call *call);
+bool ac_request_is_void(const struct ac_call *call);
 
 #endif

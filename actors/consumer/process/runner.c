@@ -387,8 +387,8 @@ struct ac_process_runner *ac_process_runner_new(
 	struct ac_process_runner *runner = RT_MUST(calloc(1, sizeof(*runner)));
 	runner->post.run = process_work;
 	runner->options = *options;
-	runner->port =
-		(struct ac_request_port){options->thread, options->submit, options->arg, ASK_MS};
+	runner->port = (struct ac_request_port){
+		options->thread, options->submit, options->arg, ASK_MS, false};
 	runner->beat_ms = runner->retry_ms = UINT64_MAX;
 	rt_timer_init(&runner->beat, process_beat);
 	ac_committed_init(&runner->committed, process);
