@@ -9,6 +9,7 @@ import time
 from machine import thread_split
 from node import BUILD, Absent, Node
 
+INDEX_SECONDS = 4  # An indexer begins its last chunk up to 3.5 s after the last command.
 QUICK = ("--election-ms", "300")
 
 
@@ -98,6 +99,13 @@ class Spent:
         """[{thread name: seconds}] in the order of the processes."""
         return [{name: used - self.before[pid].get(name, 0)
                  for name, used in thread_split(pid).items()} for pid in self.pids]
+
+    def end_indexed(self) -> list[dict[str, float]]:
+        """Like end, but adds the time that the indexers still need for the commands so far."""
+        now = self.end()
+        time.sleep(INDEX_SECONDS)
+        return [{name: used if name.startswith(("ps-index", "rocksdb")) else first.get(name, 0)
+                 for name, used in later.items()} for first, later in zip(now, self.end())]
 
 
 def call(urls, pids, *options, timeout=120, watch=None, build=BUILD, environment=None):

@@ -11,7 +11,6 @@ Result = dict[str, Any]
 Runs = dict[str, dict[Any, Result]]  # by probe and round
 Table = list[list[str]]  # the first row is the head
 MEASURED_NODES = (6, 12, 24)
-SERIAL_THREADS = ("ps-writer", "ps-indexer")
 
 
 def _median(runs: Runs, probe: str, field: str | Callable[[Result], float]) -> float:
@@ -55,10 +54,9 @@ def _rounded(value: float) -> str:
     return f"{float(f'{value:.2g}'):,.0f}"
 
 
-def _by_cores(runs: Runs, probe: str, name: str, counts: tuple[int, ...]) -> list[str]:
+def _by_cores(runs: Runs, probe: str, name: str, serial_us: float, counts: tuple[int, ...]) -> list[str]:
     """A node is limited by all its cores together, or by its busiest thread that does not multiply."""
     total_us = _median(runs, probe, lambda result: sum(result["threads"][0].values()))
-    serial_us = _median(runs, probe, lambda result: max(result["threads"][0][name] for name in SERIAL_THREADS))
     return [name, f"{total_us:.1f} us", f"{serial_us:.1f} us",
             *(_rounded(1e6 / max(total_us / cores, serial_us)) for cores in counts)]
 
@@ -76,9 +74,11 @@ def _cost_us(runs: Runs, nodes: int) -> float:
 
 def model(runs: Runs) -> list[Table]:
     cores, nodes = (8, 16, 32, 64), (3, *MEASURED_NODES, 48, 64)
+    serial_us = _median(runs, "threads.10000", "value")
+    large_us = max(serial_us, _median(runs, SUSTAINED, lambda result: result["threads"][0]["ps-writer"]))
     return [[["one node", "CPU of a command", "of the busiest single thread", *(f"{n} cores" for n in cores)],
-             _by_cores(runs, "rpc.many256", "commands/s of 128 bytes", cores),
-             _by_cores(runs, SUSTAINED, "commands/s of 900 bytes", cores)],
+             _by_cores(runs, "rpc.many256", "commands/s of 128 bytes", serial_us, cores),
+             _by_cores(runs, SUSTAINED, "commands/s of 900 bytes", large_us, cores)],
             [["a cluster", *(f"{n} nodes" for n in nodes)],
              ["CPU of a command, all nodes", *(f"{_cost_us(runs, n):.0f} us" for n in nodes)],
              ["commands/s with one core each", *(_rounded(n * 1e6 / _cost_us(runs, n)) for n in nodes)]]]

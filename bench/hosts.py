@@ -10,12 +10,13 @@ import os
 import shutil
 import subprocess
 import sys
+import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 import saga
-from cluster import Cluster
+from cluster import INDEX_SECONDS, Cluster
 from machine import Quota
 from node import BUILD, Absent, Node, end_cleanly, json_lines
 
@@ -71,10 +72,12 @@ def _calls(cluster: Cluster, nodes: int, count: int, seconds: float) -> Iterator
         cluster.add()
     cluster.settle(400)
     _rate(cluster, 1)  # This opens the accounts.
+    time.sleep(INDEX_SECONDS)
     with Quota(cluster.pids(), QUOTA):
-        for _ in range(count):
-            yield {"value": _rate(cluster, seconds, "--command", 'Deposit {"amount": 5}'),
-                   "reads": _rate(cluster, seconds, "--query", "Balance")}
+        # The commands' rounds follow each other and are longer, so that each pays for its share of the indexing.
+        reads = [_rate(cluster, seconds, "--query", "Balance") for _ in range(count)]
+        for rate in reads:
+            yield {"value": _rate(cluster, 3.5 * seconds, "--command", 'Deposit {"amount": 5}'), "reads": rate}
 
 
 def _measure(folder: str, build: str, sagas: bool, nodes: int, count: int, seconds: float) -> list[dict[str, float]]:

@@ -301,6 +301,15 @@ class Probes:
             shutil.rmtree(folder, ignore_errors=True)
         return {line["bench"]: dict(line, others=watch.others, load=watch.load) for line in lines}
 
+    def _threads(self, entities: str) -> dict[str, float]:
+        """The CPU time for a record of the store's busiest threads, with the helpers and groups of a large node."""
+        with tempfile.TemporaryDirectory(dir=self.folder) as folder:
+            lines = json_lines([f"{self.build}/bench/store", "--dir", folder, "--threads", "24", "--group", "2048",
+                                "--entities", entities], timeout=300)
+        used = {name: max(line["value"] for line in lines if line["unit"] == "us" and name in line["bench"])
+                for name in ("store", "writer", "index")}
+        return {"value": used.pop("store"), "unit": "us", **used}
+
     # ---- replication ----
     def _raft(self, rest):
         command = [f"{self.build}/bench/raft"]

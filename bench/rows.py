@@ -168,6 +168,16 @@ def _hosts() -> list[Row]:
             for nodes in (3, 6, 12) if nodes > base]
 
 
+def _threads() -> list[Row]:
+    """0.5 us allow 2,000,000 commands a second."""
+    return [Row(f"threads.{name}", text, (f"threads.{entities}", field), most=0.5, unit="us")
+            for name, text, entities, field in (
+                ("writer", "CPU of the writer for a record", 10000, "writer"),
+                ("indexer", "of the busiest indexing thread", 10000, "index"),
+                ("any", "of the store's busiest thread", 10000, "value"),
+                ("million", "the same with 1,000,000 entities", 1000000, "value"))]
+
+
 def _storage():
     return [
         Row("store.durable", "durable and indexed events", ("store.durable", "value"),
@@ -324,7 +334,7 @@ def _sagas() -> list[Row]:
             most=0.33, unit="us", peer_name="1 node")]
 
 
-ROWS = _idle() + _commands() + _together() + _http() + _http_batch() + _workers() + _sagas() + _size() + \
+ROWS = _idle() + _commands() + _together() + _http() + _http_batch() + _workers() + _sagas() + _size() + _threads() + \
     _storage() + _replication() + _clusters() + _scale() + _hosts() + _membership() + _safety() + _schedules()
 
 

@@ -25,7 +25,6 @@ from checkout import Order  # noqa: E402
 from peers.closed_loop import CALLERS, WALLETS, Figures  # noqa: E402
 
 ORDERS = int(os.environ.get("SAGA_ORDERS", "30000"))
-TAIL_SECONDS = 2  # The indexer works up to 1.75 s behind the commands, and its time belongs to the phase.
 
 
 class Shop:
@@ -92,8 +91,7 @@ class Shop:
         nodes = len(self.cluster.nodes)
         spent = Spent([*self.cluster.pids(), *(worker.pid for worker in self.workers)])
         yield figures
-        time.sleep(TAIL_SECONDS)
-        threads = [{thread: used * 1e6 / count for thread, used in process.items()} for process in spent.end()]
+        threads = [{thread: used * 1e6 / count for thread, used in process.items()} for process in spent.end_indexed()]
         each = [sum(process.values()) for process in threads]
         figures.update(busiest_us=max(each[:nodes]), nodes_us=sum(each[:nodes]), workers_us=sum(each[nodes:]))
         if os.environ.get("BENCH_THREADS"):

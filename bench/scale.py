@@ -12,9 +12,10 @@ import re
 import shutil
 import subprocess
 import sys
+import time
 from collections import Counter
 
-from cluster import Cluster, Spent, split
+from cluster import INDEX_SECONDS, Cluster, Spent, split
 from node import BUILD, Node
 from peers.wrk import need
 
@@ -76,9 +77,10 @@ def _cost(data: str, build: str, sizes: list[int], seconds: int, load: str) -> f
         if load == "http":  # This opens the accounts.
             _run([_bench(cluster.nodes[0], "a", ENTITIES * len(cluster.nodes), 1) for cluster in clusters])
         _load(clusters, 2, load)
+        time.sleep(INDEX_SECONDS)
         spent = Spent(pid for cluster in clusters for pid in cluster.pids())
         commands = _load(clusters, seconds, load)
-        threads = sum(map(Counter, spent.end()), Counter[str]())
+        threads = sum(map(Counter, spent.end_indexed()), Counter[str]())
     each = {name: used * 1e6 / commands for name, used in threads.items()}
     if os.environ.get("BENCH_THREADS"):
         print(f"    {sizes}: {commands / seconds:,.0f}/s, {sum(each.values()):.1f} us: {split(each, .5)}",

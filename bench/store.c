@@ -7,6 +7,8 @@
  *            Writes --events events in total, one in each record, spread over --entities entities,
  *            in groups of --group records. Prints one JSON line for each metric. --keep keeps the
  *            store afterwards, and --reuse only reads a store that was kept.
+ *            With --threads, the store has the helper threads of a node with so many shard threads,
+ *            and the program only prints the CPU time of each thread for a record.
  *        store --weigh DIR
  *            Prints the number of records of a stopped node, and their raw and compressed size.
  *        store --generate DIR --entities N --events N [--type account] [--snapshots]
@@ -101,7 +103,7 @@ void bench_record_make(
 static _Noreturn void usage(void)
 {
 	fputs("usage: store --dir DIR [--entities N] [--events N] [--group N] "
-	      "[--keep | --reuse]\n"
+	      "[--keep | --reuse | --threads N]\n"
 	      "       store --weigh DIR\n"
 	      "       store --generate DIR --entities N --events N [--type account] "
 	      "[--snapshots]\n",
@@ -119,7 +121,7 @@ static uint64_t number(const char *text)
 	return value;
 }
 
-int main(int argc, char **argv)
+static struct options parse(int argc, char **argv)
 {
 	static const struct option names[] = {{"dir", required_argument, NULL, 'd'},
 		{"weigh", required_argument, NULL, 'w'}, {"generate", required_argument, NULL, 'g'},
@@ -127,7 +129,7 @@ int main(int argc, char **argv)
 		{"events", required_argument, NULL, 'm'}, {"group", required_argument, NULL, 'b'},
 		{"type", required_argument, NULL, 't'}, {"keep", no_argument, NULL, 'k'},
 		{"reuse", no_argument, NULL, 'r'}, {"snapshots", no_argument, NULL, 's'},
-		{NULL, 0, NULL, 0}};
+		{"threads", required_argument, NULL, 'j'}, {NULL, 0, NULL, 0}};
 	struct options options = {.entities = 100000, .events = 5000000, .group = 512};
 	int option;
 	while ((option = getopt_long(argc, argv, "", names, NULL)) != -1) {
@@ -152,6 +154,9 @@ int main(int argc, char **argv)
 		case 'b':
 			options.group = (uint32_t)number(optarg);
 			break;
+		case 'j':
+			options.threads = (uint32_t)number(optarg);
+			break;
 		case 't':
 			if (strcmp(optarg, "account") != 0) {
 				usage();
@@ -173,6 +178,12 @@ int main(int argc, char **argv)
 	if (options.dir == NULL || optind != argc) {
 		usage();
 	}
+	return options;
+}
+
+int main(int argc, char **argv)
+{
+	const struct options options = parse(argc, argv);
 	if (options.weigh) {
 		struct bench_weight weight = bench_weigh(options.dir);
 		bench_print("records", (double)weight.records, "records", NULL);
@@ -187,6 +198,8 @@ int main(int argc, char **argv)
 	if (!options.reuse) {
 		bench_write(&options);
 	}
-	bench_read(&options);
+	if (options.threads == 0) {
+		bench_read(&options);
+	}
 	return 0;
 }

@@ -11,7 +11,7 @@
 struct options {
 	const char *dir; /* where the stores go; generate: the store */
 	uint64_t entities, events;
-	uint32_t group;
+	uint32_t group, threads;
 	bool generate, weigh, keep, reuse, snapshots;
 };
 

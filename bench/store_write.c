@@ -14,6 +14,7 @@
 
 #include "bench/store.h"
 #include "persistence/db.h"
+#include "persistence/files.h"
 #include "persistence/index/indexer.h"
 #include "persistence/journal/writer.h"
 #include "persistence/log/checkpoint.h"
@@ -140,15 +141,34 @@ static void begin(struct rt_thread *thread, struct rt_post *post)
 	}
 }
 
+static void print_threads(uint64_t records)
+{
+	DIR *tasks = RT_MUST(opendir("/proc/self/task"));
+	for (struct dirent *task; (task = readdir(tasks)) != NULL;) {
+		char *dir = ps_path("/proc/self/task", task->d_name), name[32] = "",
+		     used_ns[80] = "";
+		(void)ps_file_read_text(dir, "comm", name, sizeof(name));
+		(void)ps_file_read_text(dir, "schedstat", used_ns, sizeof(used_ns));
+		name[strcspn(name, "\n")] = '\0';
+		if (strncmp(name, "ps-", 3) == 0 || strncmp(name, "rocksdb", 7) == 0) {
+			bench_print(
+				name, strtod(used_ns, NULL) / 1e3 / (double)records, "us", NULL);
+		}
+		free(dir);
+	}
+	closedir(tasks);
+}
+
 /* Seconds until every event was durable and indexed. */
 static double run(struct feeder *feeder, struct ps_store *store)
 {
 	struct rt_errinfo info = {0};
 	struct rt_system *system = NULL;
 	struct ps_indexer *indexer = NULL;
-	struct rt_system_options options = {.threads = 1};
+	const uint32_t threads = feeder->options->threads;
+	struct rt_system_options options = {.threads = threads > 0 ? threads : 1};
 	bench_check("workers", rt_system_new(&options, &system, &info), &info);
-	bench_check("indexer", ps_indexer_start(store, 1, &indexer, &info), &info);
+	bench_check("indexer", ps_indexer_start(store, options.threads, &indexer, &info), &info);
 	bench_check("writer", ps_writer_start(store, system, &feeder->writer, &info), &info);
 	feeder->stage = ps_indexer_stage(indexer, 0);
 	bench_check("workers", rt_system_start(system, &info), &info);
@@ -157,6 +177,9 @@ static double run(struct feeder *feeder, struct ps_store *store)
 	rt_thread_post(rt_system_thread(system, 0), &feeder->start);
 	sem_wait(&feeder->finished);
 	double durable = seconds_since(start);
+	if (threads > 0) {
+		print_threads(feeder->made);
+	}
 	ps_writer_stop(feeder->writer);
 	rt_system_stop(system);
 	ps_indexer_stop(indexer);
@@ -257,6 +280,12 @@ void bench_write(const struct options *options)
 	bench_check("open", ps_store_open(&open, &store, &info), &info);
 	if (ps_store_last_offset(store, 0) != 0) {
 		bench_fail(dir, "is there already");
+	}
+	if (options->threads > 0) {
+		(void)run(feeder, store);
+		ps_store_close(store);
+		free(feeder);
+		return;
 	}
 	struct bench_record record;
 	uint64_t seed = 7;

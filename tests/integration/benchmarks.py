@@ -47,7 +47,7 @@ def complete_run(**changes: Any) -> dict[str, Any]:
                "postgres.many64": {"value": 2}, "rpc.many256": threads, SUSTAINED: threads,
                "size.started": {"killed_before": 9, "killed_seconds": [1, 8], "stopped_seconds": [2, 9]},
                "scale.6": {"value": 40000, "base": 50000}, "scale.12": {"value": 20000, "base": 40000},
-               "scale.24": {"value": 5000, "base": 20000}}
+               "scale.24": {"value": 5000, "base": 20000}, "threads.10000": {"value": .4}}
     rows = [line("rpc.many", 9000, peer_name="before"), line("rpc.many", 9000), line("workers.c", 6)]
     return {"partial": False, "problems": {}, "rounds": 3, "notes": ["how", "disk"], "rows": rows,
             "runs": {probe: {1: result} for probe, result in results.items()}, **changes}
@@ -83,6 +83,7 @@ class Pages(unittest.TestCase):
         run = complete_run()
         run["runs"][SUSTAINED] = {1: {"threads": [{"worker": 37, "ps-writer": 2, "ps-indexer": 1}]}}
         cores, nodes = growth.model(run["runs"])
+        self.assertEqual(cores[1][2:], ["0.4 us", "800,000", "1,600,000", "2,500,000", "2,500,000"])
         self.assertEqual(cores[2][1:], ["40.0 us", "2.0 us", "200,000", "400,000", "500,000", "500,000"])
         self.assertEqual(nodes[1][1:], ["20 us", "25 us", "40 us", "80 us", "160 us", "213 us"])
         self.assertEqual(nodes[2][1:4], ["150,000", "240,000", "300,000"])
