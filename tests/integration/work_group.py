@@ -59,16 +59,18 @@ def leaves(pid: int) -> list[int]:
 
 
 class Group:
-    def __init__(self, test: unittest.TestCase, *args: str, url: str = "", **options: Any) -> None:
+    def __init__(self, test: unittest.TestCase, *args: str, url: str = "", probes: bool = True,
+                 **options: Any) -> None:
         self.test, self.home = test, Path(test.enterContext(tempfile.TemporaryDirectory(prefix="troupe-test-")))
         with open(self.home / "log", "a") as log:
             self.process = test.enterContext(subprocess.Popen(
-                [troupe(), "work", "--health", "127.0.0.1:0", *args], stdin=subprocess.PIPE, stderr=log, cwd=self.home,
+                [troupe(), "work", *["--health", "127.0.0.1:0"] * probes, *args],
+                stdin=subprocess.PIPE, stderr=log, cwd=self.home,
                 env=dict(os.environ, PYTHONPATH=ROOT + "/sdk/python", TROUPE_URL=url or f"ipc://{self.home}/none"),
                 **options))
         test.addCleanup(self.process.kill)
         atexit.register(self.process.kill)  # Ctrl-C skips the cleanups.
-        self.port = int(until(test, lambda: re.search(r":(\d+)/health", self.log()))[1])
+        self.port = probes and int(until(test, lambda: re.search(r":(\d+)/health", self.log()))[1])
 
     def log(self) -> str:
         return (self.home / "log").read_text()
@@ -174,6 +176,20 @@ class Supervisor(unittest.TestCase):
             (group.process.terminate if is_repeated else group.process.stdin.close)()
             group.exits(UNAVAILABLE if is_repeated else 0)
             self.assertEqual(group.log().count("got signal"), 2)
+
+    def test_a_stop_waits_for_the_worker_behind_a_launcher(self) -> None:
+        for number in signal.SIGTERM, signal.SIGHUP:
+            group = Group(self, "--", "sh", "-c", '"$@"; exit', "sh", *SCRIPTED[1:],
+                          preexec_fn=lambda: signal.signal(signal.SIGHUP, signal.SIG_DFL)).becomes("ready")
+            group.process.send_signal(number)
+            until(self, lambda: "got signal 15" in group.log())
+            self.assertEqual((group.probe("ready"), group.probe("live")), (503, 200))
+            group.process.stdin.close()
+            group.exits(0)
+
+    def test_without_probes_a_stuck_worker_is_restarted(self) -> None:
+        group = Group(self, "--stuck-after", "1s", *SCRIPTED[:-1], SCRIPTED[-1] + "        signal.pause()", probes=False)
+        until(self, lambda: re.search(r"is stuck.*\n.*by signal 9; restarting", group.log()))
 
     def test_auto_counts_the_cores_that_it_may_use(self) -> None:
         core = min(os.sched_getaffinity(0))

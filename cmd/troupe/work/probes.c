@@ -29,7 +29,8 @@ rt_err tr_probes_listen(struct tr_probes *probes, const char *address, struct rt
 		return rt_errinfo_set(info, RT_E_IO, "--health: cannot listen on %s%s", address,
 			strrchr(cause.text, ':'));
 	}
-	rt_log(RT_LOG_INFO, "work", "serves health probes at http%s/health", strchr(bound, ':'));
+	rt_log(RT_LOG_INFO, "work", "serves health probes such as http%s/health/ready",
+		strchr(bound, ':'));
 	return RT_OK;
 }
 

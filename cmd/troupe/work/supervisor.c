@@ -35,12 +35,14 @@ enum {
 };
 
 struct supervised {
-	pid_t pid; /* 0 if the worker is not running */
+	/* 0 if the worker is not running. Negative for the process group of a launcher that has
+	 * ended during a stop. */
+	pid_t pid;
 	uint64_t key;
 	uint64_t start_ms; /* when the worker was started, or is to be restarted */
 	uint64_t heard_ms; /* the time of the last heartbeat, or else of the start */
 	uint32_t pause_ms;
-	bool started, ready;
+	bool started, ready, is_stuck;
 	bool was_ready; /* this process, or one that it has replaced, has been ready */
 };
 
@@ -156,6 +158,8 @@ static void supervisor_ended(struct supervisor *all, struct supervised *one, int
 	(void)kill(-was.pid, !exited && number == SIGKILL ? SIGKILL : SIGTERM);
 	*one = (struct supervised){.started = was.started, .was_ready = was.was_ready};
 	if (all->stopping) {
+		*one = was;
+		one->pid = -was.pid;
 		/* A launcher reports the signal that ended its child as 128 plus that signal. */
 		if (all->code == TR_DONE && number != 0 && number != (exited ? 128 : 0) + SIGTERM) {
 			rt_log(RT_LOG_ERROR, "work", "worker %d stopped %s %d", was.pid, how,
@@ -182,11 +186,12 @@ static void supervisor_read_signals(struct supervisor *all)
 	struct signalfd_siginfo got;
 	int status;
 	while (read(all->fds[FD_SIGNALS].fd, &got, sizeof(got)) > 0) {
-		if (got.ssi_signo != SIGCHLD) {
+		/* A terminal that closes may send SIGHUP twice. */
+		if (got.ssi_signo != SIGCHLD && (got.ssi_signo != SIGHUP || !all->stopping)) {
 			supervisor_stop(all, TR_DONE);
 		}
 	}
-	/* Wait for any child, because the first process of a container inherits all orphans. */
+	/* Wait for any child, because this process inherits the orphans of launchers. */
 	for (pid_t pid; (pid = waitpid(-1, &status, WNOHANG)) > 0;) {
 		supervisor_read_heartbeats(all); /* The last one may say that it was ready. */
 		for (struct supervised *one = all->workers; one < all->workers + all->count;
@@ -198,21 +203,31 @@ static void supervisor_read_signals(struct supervisor *all)
 	}
 }
 
-/* Starts the worker if that is due, kills it if it holds up a stop, and adds its problems to
- * `health`. */
+/* Starts the worker if that is due, kills it if it is stuck, and adds its problems to `health`. */
 static void supervisor_tend(
 	struct supervisor *all, struct supervised *one, struct tr_health *health)
 {
 	if (one->pid == 0 && !all->stopping && one->start_ms <= rt_clock_now_ms()) {
 		supervisor_start(all, one);
 	}
+	if (one->pid < 0 && kill(one->pid, 0) != 0) {
+		one->pid = 0;
+	}
 	const uint64_t silent_ms = one->pid != 0 ? rt_clock_now_ms() - one->heard_ms : 0;
+	const bool was_stuck = one->is_stuck;
+	one->is_stuck = one->ready && silent_ms > all->stuck_ms;
+	if (one->is_stuck && !was_stuck) {
+		rt_log(RT_LOG_ERROR, "work",
+			"worker %d is stuck: no heartbeat for %" PRIu64 " s (--stuck-after)",
+			abs(one->pid), silent_ms / 1000);
+	}
 	if (!one->started) {
 		health->started = "a worker has not sent its first heartbeat";
 	}
 	if (silent_ms > all->stuck_ms) {
 		health->live = health->ready = "a worker is stuck: it sends no heartbeats";
-		if (all->stopping) {
+		/* With probes, the restart is left to whoever reads them. */
+		if (all->stopping || (one->is_stuck && all->options->work.health == NULL)) {
 			(void)kill(one->pid, SIGKILL);
 		}
 	} else if (all->stopping) {
@@ -240,6 +255,11 @@ static rt_err supervisor_open(struct supervisor *all, struct rt_errinfo *info)
 	sigaddset(&awaited, SIGTERM);
 	sigaddset(&awaited, SIGINT);
 	sigaddset(&awaited, SIGCHLD);
+	struct sigaction hangup;
+	if (sigaction(SIGHUP, NULL, &hangup) == 0 && hangup.sa_handler != SIG_IGN) { /* nohup */
+		sigaddset(&awaited, SIGHUP);
+	}
+	(void)prctl(PR_SET_CHILD_SUBREAPER, 1); /* A zombie would keep its process group alive. */
 	(void)pthread_sigmask(SIG_BLOCK, &awaited, NULL);
 	/* This process may have inherited SIG_IGN for these signals. */
 	(void)signal(SIGCHLD, SIG_DFL);
