@@ -110,8 +110,8 @@ struct ac_proxy {
 	/* The worker has once returned fewer than three results for a `compares` turn, so carry
 	 * commands are sent without the two requests for the state. */
 	bool stops_early;
-	bool is_standby;     /* this proxy replays for another proxy's `standby` */
-	bool standby_failed; /* the next move replays in the foreground, and handles failures */
+	bool is_standby;            /* this proxy replays for another proxy's `standby` */
+	uint8_t standby_failures;   /* since the entity last moved */
 	struct ac_standby *standby; /* the state in the worker to which the entity moves, or NULL */
 	struct ac_need *needs;      /* the parts of the history that some release could not read */
 };
@@ -188,6 +188,8 @@ void ac_proxy_misread(struct ac_proxy *proxy, struct rt_bytes pid, const struct 
 	const struct ac_fit *fit);
 void ac_proxy_broken(struct ac_proxy *proxy, const char *why);
 void ac_proxy_forget_needs(struct ac_proxy *proxy);
+/* Takes over what `from` has learned of the releases that cannot read the entity's history. */
+void ac_proxy_take_needs(struct ac_proxy *proxy, struct ac_proxy *from);
 void ac_proxy_count_waiting(struct ac_proxy *proxy, uint32_t count, const char *why);
 /* ---- proxy_standby.c ---- */
 /* Returns true if the thread may begin another replay in the background. */

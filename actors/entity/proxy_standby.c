@@ -28,7 +28,8 @@ static void standby_replayed(void *arg)
 		standby->is_ready = true;
 		proxy->shard->host->proxies.standbys--;
 	} else {
-		proxy->standby_failed = true;
+		proxy->standby_failures++;
+		ac_proxy_take_needs(proxy, standby->proxy);
 		ac_standby_free(proxy);
 	}
 }
@@ -64,6 +65,7 @@ void ac_standby_promote(struct ac_proxy *proxy)
 		proxy->assignment = from->assignment;
 		from->assignment = (struct ac_assignment){0};
 		proxy->begun = true;
+		proxy->standby_failures = 0;
 		proxy->seq = from->seq;
 		proxy->had_snapshot = from->had_snapshot;
 		proxy->retirements = from->retirements;

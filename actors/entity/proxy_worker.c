@@ -11,7 +11,10 @@
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 
-#define WAIT_MS 5000u /* how long calls wait for a worker */
+#define WAIT_MS       5000u /* how long calls wait for a worker */
+/* After so many failed replays in the background, a move replays in the foreground, where a history
+ * that crashes workers is recognized. */
+#define STANDBY_TRIES 3u
 
 /* A part of the entity's history that a release could not read; at most one for each release. */
 struct ac_need {
@@ -109,6 +112,16 @@ void ac_proxy_forget_needs(struct ac_proxy *proxy)
 		struct ac_need *need = proxy->needs;
 		proxy->needs = need->next;
 		free(need);
+	}
+}
+
+void ac_proxy_take_needs(struct ac_proxy *proxy, struct ac_proxy *from)
+{
+	while (from->needs != NULL) {
+		struct ac_need *need = from->needs;
+		from->needs = need->next;
+		need->next = proxy->needs;
+		proxy->needs = need;
 	}
 }
 
@@ -295,7 +308,8 @@ static struct ac_assignment proxy_find_better(struct ac_proxy *proxy, struct sea
 	struct ac_upgrade upgrade = {.fits = proxy_fits,
 		.arg = search,
 		.events = proxy->seq,
-		.has_background = proxy->entity != NULL && proxy->whole && !proxy->standby_failed,
+		.has_background = proxy->entity != NULL && proxy->whole &&
+				  proxy->standby_failures < STANDBY_TRIES,
 		.is_background_free = ac_standby_has_capacity(proxy)};
 	struct ac_assignment better = {0};
 	if (ac_session_is_outranked(proxy->assignment.session)) {
@@ -312,9 +326,10 @@ static struct ac_assignment proxy_find_better(struct ac_proxy *proxy, struct sea
 		if (!upgrade.is_background || upgrade.is_background_free) {
 			better = ac_assignment_balance(&proxy->assignment,
 				upgrade.is_background ? 0 : proxy->entity->snapshots.events);
-		} else {
-			ac_assignment_note_standby(&proxy->assignment);
 		}
+	}
+	if (upgrade.is_background && (better.session != NULL || !upgrade.is_background_free)) {
+		ac_assignment_note_standby(&proxy->assignment);
 	}
 	if (better.session != NULL && upgrade.is_background) {
 		ac_standby_begin(proxy, better);
@@ -356,7 +371,7 @@ bool ac_proxy_assign(struct ac_proxy *proxy)
 	if (assignment.session != NULL) {
 		ac_proxy_unassign(proxy);
 		proxy->assignment = assignment;
-		proxy->standby_failed = false;
+		proxy->standby_failures = 0;
 		if (!ac_session_is_outranked(assignment.session)) {
 			ac_standby_free(proxy);
 		}

@@ -13,6 +13,9 @@
 #define LOADED_TURNS 320u
 /* estimate of the events that a worker replays, after the snapshot, when an entity moves to it */
 #define MOVE_EVENTS  50u
+/* How long an entity that waits for a replay counts as busy after a call. Its callers may
+ * meanwhile be waiting for other entities, behind that replay. */
+#define STANDBY_MS   3000u
 #define BUSY_TICKS   8u /* the time constant of `busy_share` */
 #define SATURATED    (AC_BUSY_ALWAYS * 9 / 10)
 #define SPARE        (AC_BUSY_ALWAYS / 25) /* how much less busy a worker must be to get entities */
@@ -264,7 +267,7 @@ bool ac_session_should_stay(struct ac_session *session)
 
 void ac_assignment_note_standby(const struct ac_assignment *assignment)
 {
-	assignment->session->hands_over = true;
+	assignment->session->stay_until_ms = rt_clock_now_ms() + STANDBY_MS;
 }
 
 struct ac_assignment ac_assignment_balance(const struct ac_assignment *assignment, uint64_t events)

@@ -8,6 +8,7 @@
 #include "runtime/base/log.h"
 
 #define POLLS_MAX       2u
+#define STAY_REPEAT_MS  150u /* a worker heeds the field `stay` for 500 ms */
 #define BATCH_LIMIT_MAX 256u
 #define BATCH_BYTES     (2u * 1024u * 1024u) /* a batch ends with the turn that reaches this size */
 #define RESULTS_MAX     (256u * 1024u * 1024u)
@@ -19,6 +20,7 @@ enum {
 	WORK_RESULTS = 3,
 	WORK_MORE = 4,
 	WORK_LEAVING = 5,
+	WORK_EXACT = 6,
 	TURNS_BATCH = 1,
 	TURNS_TURN = 2,
 	TURNS_STAY = 5,
@@ -28,7 +30,7 @@ enum {
 struct work {
 	uint64_t session, batch;
 	struct rt_bytes results;
-	bool more, leaving;
+	bool more, leaving, exact;
 };
 
 /* ---- returning turns to their threads ---- */
@@ -39,8 +41,7 @@ static void batches_post(struct ac_turns *turns, enum ac_turn_outcome outcome)
 	struct ac_turn *first = STAILQ_FIRST(turns);
 	for (struct ac_turn *turn = first, *next; turn != NULL; turn = next) {
 		next = STAILQ_NEXT(turn, place);
-		turn->outcome = outcome == AC_TURN_DONE && turn->result == NULL ? AC_TURN_RETURNED
-										: outcome;
+		turn->outcome = outcome;
 		turn->post.next = next != NULL && next->home == turn->home ? &next->post : NULL;
 		if (turn->post.next == NULL) {
 			rt_thread_post(first->home, &first->post);
@@ -95,7 +96,6 @@ static void batch_begin(struct ac_session *session, struct pr_buffer *message, u
 	ac_session_count_busy(session, rt_clock_now_ns());
 	STAILQ_INSERT_TAIL(&session->batches, batch, place);
 	pr_buffer_varint(message, TURNS_BATCH, batch->number);
-	pr_buffer_varint(message, TURNS_STAY, ac_session_should_stay(session));
 	struct ac_turn *turn, *next = STAILQ_FIRST(&session->queue);
 	do {
 		turn = next;
@@ -112,17 +112,23 @@ static void batch_begin(struct ac_session *session, struct pr_buffer *message, u
 void ac_batches_send(struct ac_session *session, uint64_t now_ms)
 {
 	struct ac_sessions *sessions = session->sessions;
+	const bool awaits_replay = now_ms < session->stay_until_ms;
 	while (session->polls.count > 0 &&
 		(!STAILQ_EMPTY(&session->queue) || !session->knows_nodes ||
+			(awaits_replay && now_ms >= session->told_ms + STAY_REPEAT_MS) ||
 			session->polls.first->held_until_ms <= now_ms)) {
 		struct pr_buffer message = {.limit = SIZE_MAX};
 		if (STAILQ_EMPTY(&session->batches)) {
 			session->owes_since_ms = now_ms;
 			session->busy_since_ms = now_ms;
 		}
-		if (!STAILQ_EMPTY(&session->queue)) {
+		const bool has_turns = !STAILQ_EMPTY(&session->queue);
+		if (has_turns) {
 			batch_begin(session, &message, now_ms);
 		}
+		pr_buffer_varint(&message, TURNS_STAY,
+			(has_turns && ac_session_should_stay(session)) || awaits_replay);
+		session->told_ms = now_ms;
 		pr_buffer_add(&message, session->forget.data, session->forget.size);
 		pr_buffer_clear(&session->forget);
 		if (!session->knows_nodes) {
@@ -179,6 +185,22 @@ static bool batch_share_out(struct ac_batch *batch, struct rt_bytes results)
 	return pr_item_next(&results, RESULTS_RESULT, &one) == 0;
 }
 
+/* Queues the turns that the worker has left without a result again, before all others. The worker
+ * still has their entities' states. */
+static void batch_requeue_rest(struct ac_session *session, struct ac_batch *batch)
+{
+	struct ac_turns rest = STAILQ_HEAD_INITIALIZER(rest);
+	STAILQ_CONCAT(&rest, &batch->turns);
+	batch->count = 0;
+	for (struct ac_turn *turn; (turn = STAILQ_FIRST(&rest)) != NULL && turn->result != NULL;) {
+		STAILQ_REMOVE_HEAD(&rest, place);
+		STAILQ_INSERT_TAIL(&batch->turns, turn, place);
+		batch->count++;
+	}
+	STAILQ_CONCAT(&rest, &session->queue);
+	STAILQ_CONCAT(&session->queue, &rest);
+}
+
 /* Takes a batch's results. Returns NULL on success, and otherwise the error text. */
 static const char *batch_take(struct ac_session *session, const struct work *work, uint64_t now_ms)
 {
@@ -207,6 +229,7 @@ static const char *batch_take(struct ac_session *session, const struct work *wor
 		return "field results: must not be empty, and may have at most one Result for each "
 		       "turn";
 	}
+	batch_requeue_rest(session, batch);
 	session->turns += batch->count;
 	session->outstanding -= batch->count;
 	ac_session_count_busy(session, rt_clock_now_ns());
@@ -228,6 +251,7 @@ static bool batches_read_work(struct rt_bytes packed, struct work *out)
 		       : field.number == WORK_RESULTS ? pr_field_bytes(&field, &out->results)
 		       : field.number == WORK_MORE    ? pr_field_bool(&field, &out->more)
 		       : field.number == WORK_LEAVING ? pr_field_bool(&field, &out->leaving)
+		       : field.number == WORK_EXACT   ? pr_field_bool(&field, &out->exact)
 						      : true;
 	}
 	return good && got == 0;
@@ -256,6 +280,9 @@ static struct ac_session *batches_session_of(
 static bool batches_poll(struct ac_session *session, const struct work *work, struct ac_call *call)
 {
 	uint64_t now_ms = rt_clock_now_ms();
+	if (work->exact && !session->is_exact) {
+		session->is_exact = true;
+	}
 	if (work->leaving && !session->leaving) {
 		session->leaving = true;
 		session->hands_over = true;

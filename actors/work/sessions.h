@@ -130,8 +130,11 @@ bool ac_session_sheds(const struct ac_session *session);
 /* For an entity of such a worker: returns an assignment to a less busy worker of the same release,
  * or an empty one. `events` is the length of the replay that calls would wait for. */
 struct ac_assignment ac_assignment_balance(const struct ac_assignment *assignment, uint64_t events);
-/* Notes that the entity waits for a replay elsewhere, so that its worker does not exit yet. */
+/* Notes that the entity waits for a replay elsewhere, so that its worker does not exit in the next
+ * seconds, even if it gets no turn. */
 void ac_assignment_note_standby(const struct ac_assignment *assignment);
+/* Returns true if the worker has said that its snapshots restore exactly what was saved. */
+bool ac_session_is_exact(const struct ac_session *session);
 /* Returns a second assignment to the same worker, with a new key, so that the worker builds the
  * entity's state from scratch. */
 struct ac_assignment ac_assignment_sibling(const struct ac_assignment *assignment);

@@ -60,10 +60,13 @@ struct ac_session {
 	 * its share of about the last half second. */
 	uint64_t busy_ns, busy_counted_ns;
 	uint32_t busy_share;
-	bool leaving;            /* the worker serves only until its entities have moved */
-	_Atomic bool hands_over; /* since the last batch, an entity has been about to move */
-	_Atomic bool sheds;      /* see ac_session_sheds */
-	uint64_t ticked_turns;   /* `turns` at the last tick */
+	bool leaving;                   /* the worker serves only until its entities have moved */
+	_Atomic bool hands_over;        /* since the last batch, an entity has been about to move */
+	_Atomic uint64_t stay_until_ms; /* see ac_assignment_note_standby */
+	uint64_t told_ms;               /* when a poll last got its response */
+	_Atomic bool is_exact;
+	_Atomic bool sheds;    /* see ac_session_sheds */
+	uint64_t ticked_turns; /* `turns` at the last tick */
 
 	struct ac_turns queue;           /* turns that wait for a poll */
 	struct ac_calls polls;           /* polls that wait for turns, until their held_until_ms */

@@ -104,14 +104,21 @@ class States(OneShard):
         self.node.terminate()
         self.assertEqual([file for file in self.data.glob("tmp/*") if b"zebedee" in file.read_bytes()], [])
 
-    def test_a_cold_entity_in_a_worker_is_not_replayed(self):
+    def replayed(self, exact):
         counter = Flexible("counter")
+        counter.exact = exact
         self.addCleanup(Worker(self.node.url, counter, patience_ms=60000).close)
         for total in range(1, 13):
             counter.replayed = 0 if total == 4 else counter.replayed
             answers = self.client.send_batch([wire.command("counter", id, "Add", {"n": 1}) for id in IDS[:20]])
             self.assertEqual([answer.payload for answer in answers], [{"total": total}] * 20)
-        self.assertLess(counter.replayed, 100)  # Without the cache it is over 1,000.
+        return counter.replayed
+
+    def test_a_cold_entity_in_a_worker_is_not_replayed(self):
+        self.assertLess(self.replayed(True), 100)
+
+    def test_an_older_worker_still_replays_short_histories(self):
+        self.assertGreater(self.replayed(False), 500)
 
 
 class CommandIds(OneShard):

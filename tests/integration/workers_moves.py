@@ -73,7 +73,8 @@ class Moves(releases.Releases):
         self.assertEqual([one["entities"] for one in self.sessions()], [0, 3])
 
     def begin_deploy(self, factor):
-        self.worker(**release("old"))
+        self.old = Worker(self.node.url, Flexible(self.type, **release("old")), name=self.type, patience_ms=120000)
+        self.addCleanup(self.old.close)
         for _ in range(6):
             self.client.send_batch([self.add() for _ in range(100)])
         new = self.gated(factor, **release("new", evolve_code=2))
@@ -93,7 +94,26 @@ class Moves(releases.Releases):
         until(self, lambda: any(one["unfit"] for one in self.sessions()))
         for total in range(603, 620):
             self.assertEqual(self.do(self.add()).payload, {"total": total})
-        self.assertLessEqual(sum(one["unfit"] for one in self.sessions()), 2)
+        self.assertEqual(sum(one["unfit"] for one in self.sessions()), 1)
+
+    def test_a_replay_whose_worker_was_lost_runs_in_the_background_again(self):
+        self.begin_deploy(10).worker.sessions[1].link.close()
+        until(self, lambda: len(self.sessions()) == 1)
+        again = self.gated(10, **release("new", evolve_code=2))
+        until(self, lambda: self.assertEqual(self.do(self.add()).code, wire.OK) or again.entered.is_set())
+
+    def test_a_worker_without_turns_is_told_to_stay_while_an_entity_waits_for_its_replay(self):
+        self.begin_deploy(10)
+        work, told = self.old.sessions[1].work, []
+        self.old.sessions[1].work = lambda *args: told.append(turns := work(*args)) or turns
+
+        def is_told_twice():
+            seen = len(told)
+            self.do(self.add())
+            until(self, lambda: len(told) > seen + 3)
+            return sum(turns.number(5) and not turns.number(1) for turns in told[seen:]) >= 2
+
+        until(self, is_told_twice)
 
 
 class Drain(unittest.TestCase):

@@ -10,7 +10,9 @@
 #include "cmd/troupe/work/fault.h"
 #include "cmd/troupe/work/fields.h"
 #include "proto/metadata.h"
+#include "proto/troupe.pb-c.h"
 #include "proto/validate.h"
+#include "runtime/base/clock.h"
 #include "runtime/base/crash.h"
 
 /* Once the results reach this size, each further turn runs only its first ask (a command, a query
@@ -426,6 +428,20 @@ static void turn_snapshot(struct turn *turn)
 	}
 }
 
+static bool turns_are_late(const struct tr_turns *turns)
+{
+	return turns->slice_ms != 0 && rt_clock_now_ms() > turns->deadline_ms;
+}
+
+/* Returns true if the node asks for the state before a command, to compare it with that after. */
+static bool turn_compares(struct rt_bytes body)
+{
+	struct pr_field fields[ASK_FIELDS] = {0};
+	struct rt_bytes first;
+	return pr_item_next(&body, TURN_ASK, &first) > 0 && turn_split(first, fields, ASK_FIELDS) &&
+	       fields[ASK_KIND].value == TROUPE__KIND__KIND_STATE;
+}
+
 static void turn_run(struct turn *turn)
 {
 	struct rt_bytes cursor = turn->body, ask;
@@ -434,6 +450,10 @@ static void turn_run(struct turn *turn)
 	good = good && turn_replay(turn);
 	while (good && (turn->stage == STAGE_HISTORY || turn->results->size < ENOUGH_BYTES) &&
 		pr_item_next(&cursor, TURN_ASK, &ask) > 0) {
+		if (turn->stage != STAGE_HISTORY && turns_are_late(turn->turns) &&
+			!turn_compares(turn->body)) {
+			break;
+		}
 		good = turn_answer(turn, ask);
 	}
 	turn->stage = STAGE_ANSWERED;
@@ -493,6 +513,7 @@ bool tr_turns_take(struct tr_turns *turns, uint32_t session, struct rt_bytes mes
 	struct pr_field field, first;
 	int got;
 	*out = (struct tr_batch){0};
+	turns->deadline_ms = rt_clock_now_ms() + turns->slice_ms;
 	while (pr_field_next(&cursor, &field) > 0) {
 		if (field.number == TURNS_BATCH) {
 			out->number = field.value;
@@ -511,7 +532,7 @@ bool tr_turns_take(struct tr_turns *turns, uint32_t session, struct rt_bytes mes
 		if (!turn_add_result(turns, session, body, results)) {
 			return false;
 		}
-		if (tr_fault_text() != NULL) {
+		if (tr_fault_text() != NULL || turns_are_late(turns)) {
 			return true;
 		}
 	}
@@ -522,6 +543,7 @@ void tr_turns_init(struct tr_turns *turns, const struct ac_registry *registry, s
 {
 	turns->out = (struct troupe_out){0};
 	turns->drops_timers = false;
+	turns->slice_ms = 0;
 	tr_states_init(&turns->states, budget_bytes);
 	ac_codec_init(&turns->codec, registry);
 }

@@ -19,6 +19,9 @@ struct tr_turns {
 	struct troupe_out out;
 	/* True if the node that sent the next turns is too old to support timers. */
 	bool drops_timers;
+	/* After this time a batch ends early, and the node sends the rest again; 0 for never. */
+	uint32_t slice_ms;
+	uint64_t deadline_ms;
 };
 
 /* What a Turns message carries besides the turns: its batch number, and whether it lists nodes. */

@@ -103,8 +103,8 @@ static void worker_rules_check_type(
 	} else if (queue) {
 		td_alert_list_add(out, TD_WORKERS_SATURATED,
 			"Calls to the type %s keep waiting for over a second, since its workers "
-			"are busy; "
-			"start more workers; to count them: troupe release list",
+			"are busy; start more workers, unless most calls go to one entity; to "
+			"count them: troupe release list",
 			word.text);
 	}
 	if (td_count_of(type, PR_FIELD(differences)) > 0 &&

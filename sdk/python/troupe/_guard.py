@@ -11,7 +11,7 @@ from . import _pydantic as pydantic
 from ._digest import CONTAINERS, REFLECTION, Reach
 from ._source import bound_by, parameters_of
 
-_LEAVES = frozenset([str, int, float, bool, bytes, type(None)])
+LEAVES = frozenset([str, int, float, bool, bytes, type(None)])
 # Every method of a container, and every function of the standard library, that changes an argument.
 _WRITERS = frozenset("""append appendleft extend extendleft insert remove pop popleft popitem clear sort reverse rotate
     update setdefault add discard subtract move_to_end difference_update intersection_update symmetric_difference_update
@@ -58,15 +58,15 @@ class Watch:
                 if not (hasattr(type(part), "__dataclass_fields__") or hasattr(type(part), pydantic.MARK)
                         or part is parts[0] and _is_object(part)):
                     continue
-                self.objects.append((part, fields := _fields(part)))
+                self.objects.append((part, fields := fields_of(part)))
                 part = fields.values()
-            if not _LEAVES.issuperset(map(type, part)):
-                parts += [item for item in part if type(item) not in _LEAVES]
+            if not LEAVES.issuperset(map(type, part)):
+                parts += [item for item in part if type(item) not in LEAVES]
 
     def has_changed(self) -> bool:
         """An attribute that appears is taken for a cache."""
         return (self._containers != self._copies or any([list(table) != keys for table, keys in self._keys])
-                or any([not fields.items() <= _fields(owner).items() for owner, fields in self.objects]))
+                or any([not fields.items() <= fields_of(owner).items() for owner, fields in self.objects]))
 
     def would_lose(self) -> bool:
         """Whether the change is more than another order of items, or empty entries as `setdefault` leaves them."""
@@ -75,7 +75,7 @@ class Watch:
                 now = {key: value for key, value in now.items() if value or key in before}
             if now != before and (isinstance(now, dict) or sorted(map(id, now)) != sorted(map(id, before))):
                 return True
-        return any(not fields.items() <= _fields(owner).items() for owner, fields in self.objects)
+        return any(not fields.items() <= fields_of(owner).items() for owner, fields in self.objects)
 
     def undo(self) -> None:
         for container, copy in zip(self._containers, self._copies):
@@ -91,7 +91,7 @@ def _is_object(value: object) -> bool:
     return hasattr(value, "__dict__") and not callable(value) and not isinstance(value, (enum.Enum, types.ModuleType))
 
 
-def _fields(owner: Any) -> dict[str, Any]:
+def fields_of(owner: Any) -> dict[str, Any]:
     if hasattr(owner, "__dict__"):
         return dict(owner.__dict__)
     return {name: getattr(owner, name, None) for name in owner.__dataclass_fields__}

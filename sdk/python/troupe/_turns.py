@@ -13,6 +13,7 @@ from time import monotonic
 from types import GeneratorType
 from typing import Any
 
+from . import _aliases as aliases
 from . import _refusals as refusals
 from . import _pydantic as pydantic
 from . import _slips as slips
@@ -35,6 +36,7 @@ _MISSING = number(3, 1)
 _SNAPSHOT_MAX = 12 << 20
 _ENTRY_BYTES = 700  # of a kept state besides its fields: context, id, key, and a table that is rebuilt now and then
 _KEY_BITS = 53
+_SLICES = 16  # into which the turn timeout is cut, so that all sessions get their time
 _PLANS = frozenset([Timer, Effect, Delete])
 _PLANS_MAX = 1000
 
@@ -297,7 +299,7 @@ class States:
     def __init__(self, models: Iterable[Model], budget: int, patience: float = 3) -> None:
         self._models = {model.name.encode(): model for model in models}
         self._by_class = {model.cls: (model, model.review.shared) for model in self._models.values()}
-        self._patience = patience
+        self._patience, self._deadline = patience, 0.0
         self._failures = Failures()
         for model in self._models.values():
             for slip in model.review.slips:
@@ -310,18 +312,21 @@ class States:
     def take(self, session: int, turns: Iterable[bytes], forget: Iterable[int] = (), timers: bool = False) -> bytes:
         """The packed Results. `session` is a number that no other session of this worker has had.
 
-        `timers`: its node keeps timers and effects.
+        `timers`: its node keeps timers and effects. A slow batch ends early, and the node sends the rest again.
         """
         base = session << _KEY_BITS
         for key in forget:
             self._drop(base | key)
         out: list[bytes] = []
         began = monotonic()
+        self._deadline = deadline = began + self._patience / _SLICES
         for turn in turns:
             result = self._turn(base, turn, timers)
             out.append(_FIELD_1[size] + result if (size := len(result)) < HEADS else blob(1, result))
-            if (ended := monotonic()) - began > self._patience:
-                self._report_slow(base, turn, ended - began)
+            if (ended := monotonic()) > deadline:
+                if ended - began > self._patience:
+                    self._report_slow(base, turn, ended - began)
+                break
             began = ended
         return b"".join(out)
 
@@ -366,6 +371,9 @@ class States:
         context._time = time_ms
         out: list[bytes] = []
         for ask in asks:
+            # A turn that begins with the state is run whole, because the node compares that with the last state.
+            if out and monotonic() > self._deadline and parse_ask(asks[0])[0] != STATE:
+                break
             try:
                 outcome = _outcome(model, state, ask, timers)
                 if shared:
@@ -392,7 +400,7 @@ class States:
     def _begin(self, key: int, model: Model, context: Context, snapshot: bytes | None) -> None:
         self._drop(key)
         try:
-            state = model.cls() if snapshot is None else model.restore(snapshot)
+            state = model.cls() if snapshot is None else aliases.restore(snapshot, model.restore)
         except Exception as error:
             log.warning("%s/%s: the snapshot cannot be read: %s", model.name, context.id, error)
         else:
@@ -401,7 +409,7 @@ class States:
 
     def _snapshot(self, model: Model, state: Aggregate) -> bytes:
         try:
-            saved = model.save(state)
+            saved = model.save(state) + aliases.describe(state)
             if len(saved) > _SNAPSHOT_MAX:
                 raise Invalid(f"the state has {len(saved)} bytes, and the limit is {_SNAPSHOT_MAX}")
             return blob(2, saved)

@@ -1,4 +1,5 @@
 // The worker's hot path: executes the Turns that a node sends, and encodes their Results (work.proto).
+import { describeAliases, restore } from "./aliases.js";
 import { writeEffect } from "./effects.js";
 import { DELETED } from "./events.js";
 import { type Repeats, textOf, traceOf } from "./log.js";
@@ -12,6 +13,8 @@ import { Code, Kind, showCommandId } from "./wire.js";
 const SNAPSHOT_MAX = 12 << 20;
 const REUSED_MAX = 1 << 20;
 const ERROR_MAX = 2000;
+/** The turn timeout is cut into so many slices, so that all sessions get their time. */
+const SLICES = 16;
 /** What even an empty event may add to a state. */
 const EVENT_BYTES = 32;
 
@@ -161,6 +164,7 @@ export class Taker {
   hasReleases = false;
   readonly #states = new Map<number, Kept>();
   #out = new Writer();
+  #deadlineMs = 0;
 
   constructor(
     private readonly types: ReadonlyMap<string, Rules>,
@@ -169,7 +173,7 @@ export class Taker {
     private readonly patienceMs: number,
   ) {}
 
-  /** The next call overwrites `results`. */
+  /** The next call overwrites `results`. A slow batch ends early, and the node sends the rest again. */
   take(message: Buffer): { batch: number; results: Buffer; members: Member[]; stay: boolean } {
     const turns: Turn[] = [];
     const members: Member[] = [];
@@ -186,12 +190,14 @@ export class Taker {
     const out = this.#out;
     out.size = 0;
     const begun = performance.now();
+    this.#deadlineMs = begun + this.patienceMs / SLICES;
     for (const turn of turns) {
       const result = out.begin(1);
       this.#turn(turn, out).end(result);
+      const nowMs = performance.now();
+      if (nowMs - begun > this.patienceMs) this.#late(turn, nowMs - begun);
+      if (nowMs > this.#deadlineMs) break;
     }
-    const tookMs = performance.now() - begun;
-    if (tookMs > this.patienceMs) this.#late(turns, tookMs);
     return { batch, results: out.done(), members, stay };
   }
 
@@ -199,14 +205,11 @@ export class Taker {
     for (const kept of this.#states.values()) this.budget.drop(kept);
   }
 
-  #late(turns: Turn[], tookMs: number): void {
-    const names = turns.slice(0, 3).map(({ key, asks }) => {
-      const kept = this.#states.get(key);
-      const calls = [...new Set(asks.map(({ name }) => name || "state"))].join(", ") || "its history";
-      return kept ? `${kept.rules.name}/${kept.id}: ${calls}` : calls;
-    });
+  #late({ key, asks }: Turn, tookMs: number): void {
+    const kept = this.#states.get(key);
+    const calls = [...new Set(asks.map(({ name }) => name || "state"))].join(", ") || "its history";
     const line =
-      `${names.join("; ")}${turns.length > 3 ? ` and ${turns.length - 3} more` : ""} took ${Math.round(tookMs)} ms, ` +
+      `${kept ? `${kept.rules.name}/${kept.id}: ` : ""}${calls} took ${Math.round(tookMs)} ms, ` +
       `but the turn timeout is ${this.patienceMs} ms, after which the node runs the work again; ` +
       "for slow code or a breakpoint, raise patienceMs or set TROUPE_PATIENCE=600";
     this.log.add("warn", "late", line);
@@ -225,6 +228,8 @@ export class Taker {
       return out.bytes(4, this.#fail(kept, `event ${kept.seq + 1}`, error));
     }
     for (const ask of turn.asks) {
+      // A turn that begins with the state is run whole, because the node compares that with the last state.
+      if (ask !== turn.asks[0] && performance.now() > this.#deadlineMs && turn.asks[0].kind !== Kind.state) break;
       const outcome = out.begin(1);
       try {
         answer(kept, ask, turn.timeMs, this.hasTimers, out).end(outcome);
@@ -257,7 +262,7 @@ export class Taker {
         rules,
         id,
         seq,
-        rules.state.parse(seq > 0 && !fresh ? snapshot : rules.initialState),
+        restore(seq > 0 && !fresh ? snapshot : rules.initialState, (text) => rules.state.parse(text)),
       );
       kept.grown = snapshot.length;
       this.#states.set(key, kept);
@@ -269,7 +274,7 @@ export class Taker {
 
   #snapshot({ rules, id, state }: Kept): string | undefined {
     try {
-      const text = rules.printState(state);
+      const text = rules.printState(state) + describeAliases(state);
       const size = Buffer.byteLength(text);
       if (size > SNAPSHOT_MAX) throw new RangeError(`the state has ${size} bytes; the limit is ${SNAPSHOT_MAX}`);
       return text;
