@@ -72,7 +72,7 @@ static struct pr_buffer *turn_begin(struct ac_proxy *proxy)
 static uint64_t turn_save_at(struct ac_proxy *proxy)
 {
 	const struct ac_entity *entity = proxy->entity;
-	proxy->caches = proxy->cache_turns > 0 && ac_session_is_exact(proxy->assignment.session) &&
+	proxy->caches = proxy->cache_turns > 0 &&
 			ac_snapshot_is_cacheable(entity, entity->seq + proxy->asked.count);
 	if (!proxy->caches) {
 		return ac_snapshot_due_at(entity);

@@ -20,7 +20,7 @@ struct sh_fanout_peer {
 
 /* Keeps the peers that get the message of this round, and returns their number. Each peer is kept
  * at least once in `rounds` consecutive rounds. If some peers are not neighbours, one of those is
- * kept in every round. */
+ * kept in every round. While no neighbour is known, all are kept. */
 static inline uint32_t sh_fanout_choose(
 	struct sh_fanout_peer *peers, uint32_t count, uint32_t round, uint32_t rounds)
 {
@@ -28,12 +28,12 @@ static inline uint32_t sh_fanout_choose(
 	for (uint32_t i = 0; i < count; i++) {
 		others += !peers[i].is_neighbour;
 	}
-	if (count <= SH_FANOUT_ALL_UPTO || others == 0) {
+	if (count <= SH_FANOUT_ALL_UPTO || others == 0 || others == count) {
 		return count;
 	}
-	rounds = others < rounds ? others : rounds;
 	for (uint32_t i = 0, other = 0; i < count; i++) {
-		if (peers[i].is_neighbour || other++ % rounds == round % rounds) {
+		if (peers[i].is_neighbour || other++ == round % others ||
+			peers[i].node % rounds == round % rounds) {
 			peers[kept++] = peers[i];
 		}
 	}

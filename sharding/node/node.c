@@ -209,6 +209,11 @@ static void drain_peers(void *arg, struct rt_thread *thread)
 	sh_peers_drain(node->membership.peers, thread);
 }
 
+static void note_neighbours(void *arg, const uint64_t *nodes, size_t count)
+{
+	sh_peers_note_neighbours(((struct sh_node *)arg)->membership.peers, nodes, count);
+}
+
 /* ---- open and close ---- */
 
 static void open_feed(struct sh_node *node)
@@ -315,6 +320,7 @@ static rt_err open_regions(struct sh_node *node, struct rt_errinfo *info)
 			.drain = node->membership.peers == NULL ? NULL : drain_peers,
 			.table = sh_node_take_table,
 			.members = sh_node_take_members,
+			.neighbours = note_neighbours,
 			.submit = sh_node_submit_for,
 			.catalog = sh_catalog_refresh,
 			.retire = o->skips_state_checks ? NULL : sh_catalog_retire,

@@ -22,6 +22,8 @@
 #include "sharding/transport/relay.h"
 #include "sharding/transport/transport.h"
 
+#define NEIGHBOUR_MS 5000u /* the regions renew this every second */
+
 struct sh_known_peer *sh_peers_find(const struct sh_peers *peers, uint64_t node)
 {
 	for (uint32_t i = 0; i < peers->known_count; i++) {
@@ -264,16 +266,20 @@ static bool peers_take_node(
 	return member->node != peers->node->self.node && (hang_up || url[0] != '\0');
 }
 
-static bool peers_share_shard(const Troupe__Cluster__ClusterState *state, uint64_t a, uint64_t b)
+void sh_peers_note_neighbours(struct sh_peers *peers, const uint64_t *nodes, size_t count)
 {
-	for (size_t i = 0; i < state->n_placements; i++) {
-		const Troupe__Cluster__Placement *shard = state->placements[i];
-		if (rt_array_has_u64(shard->replicas, shard->n_replicas, a) &&
-			rt_array_has_u64(shard->replicas, shard->n_replicas, b)) {
-			return true;
+	if (peers == NULL || !rt_array_has_u64(nodes, count, peers->node->self.node)) {
+		return;
+	}
+	const uint64_t until_ms = rt_clock_now_ms() + NEIGHBOUR_MS;
+	uv_mutex_lock(&peers->lock);
+	for (size_t i = 0; i < count; i++) {
+		struct sh_known_peer *known = sh_peers_find(peers, nodes[i]);
+		if (known != NULL) {
+			known->neighbour_until_ms = until_ms;
 		}
 	}
-	return false;
+	uv_mutex_unlock(&peers->lock);
 }
 
 void sh_peers_nodes(struct sh_peers *peers, const Troupe__Cluster__ClusterState *state)
@@ -288,15 +294,16 @@ void sh_peers_nodes(struct sh_peers *peers, const Troupe__Cluster__ClusterState 
 	uv_mutex_unlock(&peers->lock);
 	for (size_t i = 0; i < state->n_members; i++) {
 		char url[SH_PEERS_TEXT_MAX];
-		const bool is_neighbour =
-			peers_share_shard(state, peers->node->self.node, members[i]->node);
 		uv_mutex_lock(&peers->lock);
 		bool connect = peers_take_node(peers, members[i], url);
-		sh_peers_find(peers, members[i]->node)->is_neighbour = is_neighbour;
 		uv_mutex_unlock(&peers->lock);
 		if (connect) {
 			peers_connect(peers, members[i]->node, url);
 		}
+	}
+	for (size_t i = 0; i < state->n_placements; i++) {
+		const Troupe__Cluster__Placement *planned = state->placements[i];
+		sh_peers_note_neighbours(peers, planned->replicas, planned->n_replicas);
 	}
 }
 
@@ -408,13 +415,15 @@ uint32_t sh_peers_send_all(struct sh_peers *peers, struct rt_bytes frame)
 void sh_peers_gossip(struct sh_peers *peers, struct rt_bytes frame, uint32_t round, uint32_t rounds)
 {
 	const struct sh_wire *wire = sh_peers_wire(peers);
+	const uint64_t now_ms = rt_clock_now_ms();
 	struct sh_fanout_peer all[SH_CLUSTER_KNOWN_MAX];
 	uint32_t count = 0;
 	uv_mutex_lock(&peers->lock);
 	for (uint32_t i = 0; i < peers->known_count && count < SH_CLUSTER_KNOWN_MAX; i++) {
 		const struct sh_known_peer *known = &peers->known[i];
 		if (wire->up(wire->arg, known->node)) {
-			all[count++] = (struct sh_fanout_peer){known->node, known->is_neighbour};
+			all[count++] = (struct sh_fanout_peer){
+				known->node, now_ms < known->neighbour_until_ms};
 		}
 	}
 	uv_mutex_unlock(&peers->lock);

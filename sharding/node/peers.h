@@ -52,6 +52,9 @@ void sh_peers_mute(struct sh_peers *peers);
 /* Sends the frame on the CALL lane to every connected node. Returns the number of those nodes, or 0
  * if peers is NULL. */
 uint32_t sh_peers_send_all(struct sh_peers *peers, struct rt_bytes frame);
+/* Notes a shard's present or planned members. If this node is among them, the others count as its
+ * neighbours (fanout.h) for some seconds. Does nothing if peers is NULL. */
+void sh_peers_note_neighbours(struct sh_peers *peers, const uint64_t *nodes, size_t count);
 /* Like sh_peers_send_all, but only to the nodes whose turn it is (fanout.h). With 1 for `rounds`,
  * that is all of them. */
 void sh_peers_gossip(

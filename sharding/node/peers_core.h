@@ -21,8 +21,8 @@ struct sh_known_peer {
 	char version[SH_BUILD_TEXT_MAX + 1];
 	uint32_t feature_level; /* from the last handshake, if `greeted` */
 	bool greeted, hung_up, left, up;
-	bool is_neighbour;       /* the cluster table places a shard on both nodes */
-	struct sh_health health; /* health.text is owned by this struct */
+	uint64_t neighbour_until_ms; /* see sh_peers_note_neighbours */
+	struct sh_health health;     /* health.text is owned by this struct */
 };
 
 struct sh_peers {

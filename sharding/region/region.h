@@ -103,6 +103,9 @@ struct sh_region_options {
 	 * for the call. Only the region of thread 0 calls them. */
 	void (*table)(void *arg, const Troupe__Cluster__ClusterState *state);
 	void (*members)(void *arg, const Troupe__Cluster__ClusterState *state);
+	/* Reports the members of each Raft group, as its replica knows them, once a second. May be
+	 * NULL. */
+	void (*neighbours)(void *arg, const uint64_t *nodes, size_t count);
 	/* Submits the command of a schedule that has fired. Its entity may be in any shard. The
 	 * call's `done` runs once, on any thread. */
 	void (*submit)(void *arg, struct ac_call *call);

@@ -7,6 +7,18 @@
 #define SOON_MS 50u /* the timer's interval while work is pending */
 #define CALM_MS 250u
 
+static void upkeep_tell_neighbours(const struct sh_region *region)
+{
+	for (uint32_t i = 0; region->options.neighbours != NULL && i < region->count; i++) {
+		const struct sh_members *members =
+			&sh_raft_members(sh_replica_raft(region->groups[i].replica))->members;
+		if (members->count > 1) {
+			region->options.neighbours(
+				region->options.arg, members->node, members->count);
+		}
+	}
+}
+
 static void upkeep_slow(struct rt_thread *thread, struct rt_timer *timer)
 {
 	struct sh_region *region = RT_CONTAINER(timer, struct sh_region, upkeep.slow);
@@ -16,6 +28,7 @@ static void upkeep_slow(struct rt_thread *thread, struct rt_timer *timer)
 	ac_proxies_count_backlog(&region->host.proxies, thread);
 	sh_snapshots_tick(region);
 	sh_time_tick(region);
+	upkeep_tell_neighbours(region);
 	atomic_store_explicit(
 		&region->host.count.memory, region->host.memory, memory_order_relaxed);
 	rt_timer_start(thread, timer, SLOW_MS);

@@ -40,7 +40,7 @@
 /* interval for resending this store's stamp (its progress, see copies.h) to the peers while it is
  * unchanged */
 #define REPEAT_MS     1000u
-#define TELL_ROUNDS   20u /* a node that shares no shard with this one gets one stamp in so many */
+#define TELL_ROUNDS   20u /* every peer gets at least one stamp in so many (fanout.h) */
 
 struct sh_copies {
 	struct sh_node *node;

@@ -92,7 +92,7 @@ class Session:
 
     def work(self, batch: int = 0, results: bytes = b"") -> Message:
         """Brings the results of a batch; the next Turns."""
-        head = number(1, self.id) + number(2, batch) + number(6, getattr(self.aggregate, "exact", False))
+        head = number(1, self.id) + number(2, batch)
         *pieces, last = [results[at:at + PIECE] for at in range(0, len(results) or 1, PIECE)]
         for piece in pieces:
             self.call("work", head + chunk(3, piece) + number(4, True))

@@ -28,7 +28,7 @@
 #define SLOWER_MS       100u
 #define TOLD_OF_A_KIND  4u
 #define CALM_CHECKS     3u
-/* A peer may miss one turn when the turns are dealt anew, and the gossip must still be fresh. */
+/* Gossip must stay fresh even if its sender pauses for as long as a dead node goes unreported. */
 #define GOSSIP_ROUNDS   (STALE_CHECKS / 2)
 
 /* ---- membership ---- */

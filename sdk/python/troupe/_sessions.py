@@ -23,7 +23,7 @@ _HELLO_MAX = 1000 << 10
 _SECONDS = 5
 _STAY_SECONDS, _DRAIN_SECONDS = .5, 20
 _parse_turns = wire.parser([0, wire.MANY, wire.MANY, wire.MANY, 0])
-_CALL_ID, _EXACT = wire.number(1, 1), wire.number(6, 1)
+_CALL_ID = wire.number(1, 1)
 _HELLO, _WORK, _BYE = (wire.number(8, wire.WORK) + wire.text(4, name) for name in ("hello", "work", "bye"))
 _OF_RELEASES = frozenset("language defined code label source evolve_code upcast_code default_json format item key "
                          "choices tuple constants".split())
@@ -175,7 +175,7 @@ class Sessions:
             self._states.end(number)
 
     def _poll(self, session: bytes, number: int, timers: bool) -> Talk:
-        work = session = session + _EXACT
+        work = session
         while True:
             batch, turns, forget, nodes, stay = _parse_turns((yield from _call(_message(_WORK, work))))
             if nodes:

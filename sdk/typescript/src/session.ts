@@ -112,7 +112,6 @@ export class Session {
       .bytes(3, results)
       .number(4, more)
       .number(5, this.#isLeaving)
-      .number(6, true)
       .done();
   }
 

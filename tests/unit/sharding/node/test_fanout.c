@@ -25,7 +25,9 @@ static void neighbours_get_every_message_and_the_others_take_turns(void **state)
 		for (uint32_t round = 7; round < 27; round++) {
 			const uint64_t bits = chosen(count, round, 20);
 			assert_int_equal(bits & NEIGHBOURS, NEIGHBOURS);
-			assert_in_range(__builtin_popcountll(bits), 3, 3 + count / 20);
+			assert_in_range(__builtin_popcountll(bits), 3, 4 + count / 20);
+			/* The turn of a node does not depend on the others. */
+			assert_true(round % 20 >= count || (bits >> round % 20 & 1) != 0);
 			reached |= bits;
 		}
 		assert_int_equal(reached, (UINT64_C(1) << count) - 1);
