@@ -24,7 +24,7 @@ DELAY_US = 250  # in each direction
 QUOTA = 0.08  # Twelve nodes leave a core to the clients and the network.
 SAGA_QUOTA = 0.04  # The Python workers need more than the clients.
 CLIENTS, CALLERS, ENTITIES = 2, 340, 2000  # The callers are for each node, and the entities for each client.
-ORDERS = 500  # for each node
+ORDERS = 1000  # for each node
 
 
 def _address(host: int) -> str:

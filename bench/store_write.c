@@ -178,6 +178,9 @@ static double run(struct feeder *feeder, struct ps_store *store)
 	sem_wait(&feeder->finished);
 	double durable = seconds_since(start);
 	if (threads > 0) {
+		while (ps_indexer_backlog(indexer) > 0) {
+			usleep(10000);
+		}
 		print_threads(feeder->made);
 	}
 	ps_writer_stop(feeder->writer);

@@ -35,7 +35,8 @@ enum {
 	TURN_ASK,
 	TURN_TIME,
 	TURN_SAVE_AT,
-	TURN_FRESH
+	TURN_FRESH,
+	TURN_CACHE_AT
 };
 enum {
 	ASK_KIND = 1,
@@ -68,14 +69,14 @@ static struct pr_buffer *turn_begin(struct ac_proxy *proxy)
 	return text;
 }
 
-/* Returns the sequence number from which the worker is to send the state, or 0 for never. */
-static uint64_t turn_save_at(struct ac_proxy *proxy)
+/* Returns the sequence number from which the cache wants the state, or 0 for never. */
+static uint64_t turn_cache_at(struct ac_proxy *proxy)
 {
 	const struct ac_entity *entity = proxy->entity;
 	proxy->caches = proxy->cache_turns > 0 &&
 			ac_snapshot_is_cacheable(entity, entity->seq + proxy->asked.count);
 	if (!proxy->caches) {
-		return ac_snapshot_due_at(entity);
+		return 0;
 	}
 	proxy->cache_turns--;
 	return proxy->seq + ac_state_cache_has(proxy->shard, entity->hash);
@@ -94,7 +95,8 @@ static void turn_give(struct ac_proxy *proxy, struct pr_buffer *text, uint64_t e
 	}
 	if (proxy->whole && proxy->entity != NULL &&
 		proxy->entity->aggregate->snapshot_version != 0) {
-		pr_buffer_varint(text, TURN_SAVE_AT, turn_save_at(proxy));
+		pr_buffer_varint(text, TURN_SAVE_AT, ac_snapshot_due_at(proxy->entity));
+		pr_buffer_varint(text, TURN_CACHE_AT, turn_cache_at(proxy));
 	}
 	RT_ASSERT(!text->failed);
 	struct ac_turn *turn = RT_MUST(malloc(sizeof(*turn) + text->size));

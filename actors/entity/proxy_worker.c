@@ -117,7 +117,8 @@ void ac_proxy_forget_needs(struct ac_proxy *proxy)
 
 void ac_proxy_take_needs(struct ac_proxy *proxy, struct ac_proxy *from)
 {
-	while (from->needs != NULL) {
+	/* A failure of the release that has the state must not take the entity from it. */
+	while (from->needs != NULL && from->needs->broken != proxy->assignment.type) {
 		struct ac_need *need = from->needs;
 		from->needs = need->next;
 		need->next = proxy->needs;

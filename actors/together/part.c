@@ -109,7 +109,8 @@ static const char *part_prepare(struct ac_txn *txn, struct ac_entity *entity,
 	call->out.events = decision->event_count;
 	ac_reply_put(call, decision->reply_type, decision->reply, NULL);
 	if (txn->target_shard == txn->shard->index) {
-		/* The next part's record follows in this log, so it cannot commit without the lock. */
+		/* The next part's record follows in this log, so it cannot commit without the
+		 * lock. The request is local, and never reaches a leader that lacks the lock. */
 		txn->is_out = false;
 		ac_chain_send(txn);
 	} else {

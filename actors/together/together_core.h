@@ -74,7 +74,7 @@ enum ac_txn_state {
 	 * still locked */
 	AC_TXN_IN_DOUBT,
 	AC_TXN_DECIDING,  /* the entity is deciding the part */
-	AC_TXN_PREPARING, /* the part's lock record is not committed yet */
+	AC_TXN_PREPARING, /* the next part is in another shard, and waits for the lock's commit */
 	AC_TXN_LOCKED,    /* the entity is locked; the next part has been sent, or will be resent */
 	AC_TXN_ENDING,    /* the part's final record is not committed yet */
 	AC_TXN_RECALLING  /* the first part fetches the others' stored responses for its caller */

@@ -12,6 +12,10 @@
 #define BATCH_LIMIT_MAX 256u
 #define BATCH_BYTES     (2u * 1024u * 1024u) /* a batch ends with the turn that reaches this size */
 #define RESULTS_MAX     (256u * 1024u * 1024u)
+/* A result waits for the end of its batch, and meanwhile its caller gives no work to the other
+ * workers. So a batch has only a few turns if each takes far longer than a message. */
+#define SLOW_TURN_MS    4u
+#define SLOW_TURNS      4u
 
 /* Field numbers in work.proto. */
 enum {
@@ -20,7 +24,6 @@ enum {
 	WORK_RESULTS = 3,
 	WORK_MORE = 4,
 	WORK_LEAVING = 5,
-	WORK_EXACT = 6,
 	TURNS_BATCH = 1,
 	TURNS_TURN = 2,
 	TURNS_STAY = 5,
@@ -30,7 +33,7 @@ enum {
 struct work {
 	uint64_t session, batch;
 	struct rt_bytes results;
-	bool more, leaving, exact;
+	bool more, leaving;
 };
 
 /* ---- returning turns to their threads ---- */
@@ -106,6 +109,7 @@ static void batch_begin(struct ac_session *session, struct pr_buffer *message, u
 		pr_buffer_bytes(message, TURNS_TURN, rt_bytes_of(turn->bytes, turn->size));
 		next = STAILQ_FIRST(&session->queue);
 	} while (next != NULL && !turn->alone && !next->alone && message->size < BATCH_BYTES &&
+		 !(session->is_slow && batch->count == SLOW_TURNS) &&
 		 batch->weight + next->weight <= ac_session_batch_limit(session));
 }
 
@@ -160,6 +164,7 @@ static void batch_adapt(struct ac_session *session, const struct ac_batch *batch
 {
 	uint32_t batch_limit = ac_session_batch_limit(session);
 	uint64_t took_ms = now_ms - batch->sent_ms;
+	session->is_slow = took_ms >= (uint64_t)SLOW_TURN_MS * batch->count;
 	if (took_ms > session->patience_ms / 8) {
 		batch_limit = ((batch->weight < batch_limit ? batch->weight : batch_limit) + 1) / 2;
 	} else if (took_ms < session->patience_ms / 32 && batch->weight * 2 > batch_limit) {
@@ -251,7 +256,6 @@ static bool batches_read_work(struct rt_bytes packed, struct work *out)
 		       : field.number == WORK_RESULTS ? pr_field_bytes(&field, &out->results)
 		       : field.number == WORK_MORE    ? pr_field_bool(&field, &out->more)
 		       : field.number == WORK_LEAVING ? pr_field_bool(&field, &out->leaving)
-		       : field.number == WORK_EXACT   ? pr_field_bool(&field, &out->exact)
 						      : true;
 	}
 	return good && got == 0;
@@ -280,9 +284,6 @@ static struct ac_session *batches_session_of(
 static bool batches_poll(struct ac_session *session, const struct work *work, struct ac_call *call)
 {
 	uint64_t now_ms = rt_clock_now_ms();
-	if (work->exact && !session->is_exact) {
-		session->is_exact = true;
-	}
 	if (work->leaving && !session->leaving) {
 		session->leaving = true;
 		session->hands_over = true;

@@ -60,11 +60,6 @@ bool ac_session_has_ended(const struct ac_session *session)
 	return atomic_load_explicit(&session->ended, memory_order_relaxed);
 }
 
-bool ac_session_is_exact(const struct ac_session *session)
-{
-	return atomic_load_explicit(&session->is_exact, memory_order_relaxed);
-}
-
 uint32_t ac_session_leniency(const struct ac_session *session)
 {
 	return session->leniency;

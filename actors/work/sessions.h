@@ -133,8 +133,6 @@ struct ac_assignment ac_assignment_balance(const struct ac_assignment *assignmen
 /* Notes that the entity waits for a replay elsewhere, so that its worker does not exit in the next
  * seconds, even if it gets no turn. */
 void ac_assignment_note_standby(const struct ac_assignment *assignment);
-/* Returns true if the worker has said that its snapshots restore exactly what was saved. */
-bool ac_session_is_exact(const struct ac_session *session);
 /* Returns a second assignment to the same worker, with a new key, so that the worker builds the
  * entity's state from scratch. */
 struct ac_assignment ac_assignment_sibling(const struct ac_assignment *assignment);

@@ -64,9 +64,9 @@ struct ac_session {
 	_Atomic bool hands_over;        /* since the last batch, an entity has been about to move */
 	_Atomic uint64_t stay_until_ms; /* see ac_assignment_note_standby */
 	uint64_t told_ms;               /* when a poll last got its response */
-	_Atomic bool is_exact;
-	_Atomic bool sheds;    /* see ac_session_sheds */
-	uint64_t ticked_turns; /* `turns` at the last tick */
+	bool is_slow;                   /* the turns of the last batch took milliseconds each */
+	_Atomic bool sheds;             /* see ac_session_sheds */
+	uint64_t ticked_turns;          /* `turns` at the last tick */
 
 	struct ac_turns queue;           /* turns that wait for a poll */
 	struct ac_calls polls;           /* polls that wait for turns, until their held_until_ms */

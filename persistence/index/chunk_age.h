@@ -19,7 +19,7 @@
 struct ps_chunk_age {
 	uint64_t since_ms, records; /* when this period began, and the chunk's size then */
 	uint32_t periods;           /* that have ended */
-	bool is_awaited;            /* a record takes effect only once it is indexed */
+	bool is_awaited;            /* a record may take effect only once it is indexed */
 };
 
 /* Returns true if the chunk, which now has `records`, is to be written. May begin a new period. */

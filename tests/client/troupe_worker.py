@@ -128,7 +128,8 @@ class Session:
                 traceback.print_exc()
                 return result + item(1, number(1, wire.INTERNAL) + chunk(4, repr(error)))
         self.states[key] = state
-        return result + (chunk(2, json.dumps(state)) if 0 < turn.number(9) <= seq else b"")
+        saves = 0 < turn.number(9) <= seq or getattr(self.aggregate, "exact", False) and 0 < turn.number(11) <= seq
+        return result + (chunk(2, json.dumps(state)) if saves else b"")
 
     def decide(self, state: Json, ask: Message) -> list[bytes]:
         packed = []

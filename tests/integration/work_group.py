@@ -188,7 +188,8 @@ class Supervisor(unittest.TestCase):
             group.exits(0)
 
     def test_without_probes_a_stuck_worker_is_restarted(self) -> None:
-        group = Group(self, "--stuck-after", "1s", *SCRIPTED[:-1], SCRIPTED[-1] + "        signal.pause()", probes=False)
+        group = Group(self, "--stuck-after", "1s", *SCRIPTED[:-1], SCRIPTED[-1] + "        signal.pause()",
+                      probes=False)
         until(self, lambda: re.search(r"is stuck.*\n.*by signal 9; restarting", group.log()))
 
     def test_auto_counts_the_cores_that_it_may_use(self) -> None:

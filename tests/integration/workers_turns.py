@@ -70,7 +70,8 @@ class Python(unittest.TestCase):
     program, name, source = sys.executable, "cart.py", PYTHON
 
     def start(self, *options):
-        self.node = self.enterContext(Node(args=["--examples", "no", "--shards", "1", "--check-states", "no", *options]))
+        self.node = self.enterContext(
+            Node(args=["--examples", "no", "--shards", "1", "--check-states", "no", *options]))
         self.client = self.enterContext(wire.RetryingClient(self.node.url))
         self.home = Path(self.enterContext(tempfile.TemporaryDirectory()))
         (self.home / self.name).write_text(self.source)
@@ -108,6 +109,14 @@ class Python(unittest.TestCase):
 
 class TypeScript(Python):
     program, name, source = "node", "cart.mjs", JAVASCRIPT
+
+    def test_a_state_that_would_lose_its_methods_is_replayed(self):
+        self.source = JAVASCRIPT.replace("current = { count: 0 }", "current = new Line()").replace(
+            "current.count++", "current.add()")
+        self.source = "class Line { count = 0; add() { this.count++; } }" + self.source
+        self.start("--memory", "1K")
+        for _ in range(30):
+            self.add("abcdefgh")
 
 
 if __name__ == "__main__":

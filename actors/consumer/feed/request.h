@@ -49,8 +49,10 @@ void ac_request_stored_progress(const struct ac_request_port *port, struct ac_re
 void *ac_request_state(const struct ac_call *call, const ProtobufCMessageDescriptor *descriptor);
 /* Cancels a request, so that its `done` does not run. Does nothing if *slot is NULL. */
 void ac_request_cancel(struct ac_request **slot);
-/* Return true if the call is a local request, and if it is one that has been cancelled. */
+/* Returns true if the call is a request of a local port. Such a call must not be traced, because it
+ * is recognized by its `done`. */
 bool ac_request_is_local(const struct ac_call *call);
+/* Returns true if the call is a local request that has been cancelled. */
 bool ac_request_is_void(const struct ac_call *call);
 
 #endif

@@ -20,7 +20,7 @@
 #define POLLS        2u
 #define PIECE_BYTES  (512u * 1024u)
 #define SILENCE_MS   5000u
-#define SLICES       16u /* into which the turn timeout is cut, so that all sessions get their time */
+#define SLICES       16u /* of the turn timeout, so that all sessions get their time */
 #define STAY_MS      500u
 #define PAUSE_MS     10u /* the first delay of the exponential backoff */
 #define PAUSE_MAX_MS 500u
@@ -161,7 +161,6 @@ static void session_send_work(
 	struct tr_buffer *payload = &session->all->payload;
 	Troupe__Work__Work work = TROUPE__WORK__WORK__INIT;
 	work.session = session->number;
-	work.exact = true;
 	work.leaving = session->all->drain_ms != 0;
 	if (poll != NULL && poll->batch != 0) {
 		work.batch = poll->batch;

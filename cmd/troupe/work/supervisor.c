@@ -43,6 +43,7 @@ struct supervised {
 	uint64_t heard_ms; /* the time of the last heartbeat, or else of the start */
 	uint32_t pause_ms;
 	bool started, ready, is_stuck;
+	bool is_heard;  /* this process has sent a heartbeat */
 	bool was_ready; /* this process, or one that it has replaced, has been ready */
 };
 
@@ -91,7 +92,7 @@ static void supervisor_read_heartbeats(struct supervisor *all)
 			one++) {
 			if (one->pid != 0 && one->key == key) {
 				one->heard_ms = rt_clock_now_ms();
-				one->started = true;
+				one->started = one->is_heard = true;
 				one->ready = strcmp(state, " ready") == 0;
 				one->was_ready = one->was_ready || one->ready;
 			}
@@ -108,12 +109,20 @@ static void supervisor_close(const struct supervisor *all)
 	}
 }
 
+static void supervisor_signal(struct supervisor *all, const struct supervised *one, int number)
+{
+	/* The status of a worker behind a launcher is never seen, so its kill counts here. */
+	if (kill(one->pid, number) == 0 && one->pid < 0 && all->code == TR_DONE) {
+		all->code = TR_UNAVAILABLE;
+	}
+}
+
 /* Asks the workers to stop. A second call kills them. The first failure's code is kept. */
 static void supervisor_stop(struct supervisor *all, enum tr_exit code)
 {
 	for (const struct supervised *one = all->workers; one < all->workers + all->count; one++) {
 		if (one->pid != 0) {
-			(void)kill(one->pid, all->stopping ? SIGKILL : SIGTERM);
+			supervisor_signal(all, one, all->stopping ? SIGKILL : SIGTERM);
 		}
 	}
 	all->stopping = true;
@@ -215,7 +224,7 @@ static void supervisor_tend(
 	}
 	const uint64_t silent_ms = one->pid != 0 ? rt_clock_now_ms() - one->heard_ms : 0;
 	const bool was_stuck = one->is_stuck;
-	one->is_stuck = one->ready && silent_ms > all->stuck_ms;
+	one->is_stuck = one->is_heard && silent_ms > all->stuck_ms;
 	if (one->is_stuck && !was_stuck) {
 		rt_log(RT_LOG_ERROR, "work",
 			"worker %d is stuck: no heartbeat for %" PRIu64 " s (--stuck-after)",
@@ -226,9 +235,11 @@ static void supervisor_tend(
 	}
 	if (silent_ms > all->stuck_ms) {
 		health->live = health->ready = "a worker is stuck: it sends no heartbeats";
-		/* With probes, the restart is left to whoever reads them. */
-		if (all->stopping || (one->is_stuck && all->options->work.health == NULL)) {
-			(void)kill(one->pid, SIGKILL);
+		/* With probes, the restart is left to whoever reads them. Without --stuck-after,
+		 * the worker may be at a breakpoint, or have a long turn timeout. */
+		if (all->stopping || (one->is_stuck && all->options->work.health == NULL &&
+					     all->options->work.stuck_ms != 0)) {
+			supervisor_signal(all, one, SIGKILL);
 		}
 	} else if (all->stopping) {
 		health->ready = "the workers are stopping";

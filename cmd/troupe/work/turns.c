@@ -10,7 +10,6 @@
 #include "cmd/troupe/work/fault.h"
 #include "cmd/troupe/work/fields.h"
 #include "proto/metadata.h"
-#include "proto/troupe.pb-c.h"
 #include "proto/validate.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/crash.h"
@@ -412,12 +411,17 @@ static bool turn_answer(struct turn *turn, struct rt_bytes body)
 	return defect == NULL;
 }
 
+static bool turn_has_reached(const struct turn *turn, uint32_t field)
+{
+	return turn->at[field].value != 0 && turn->state->seq >= turn->at[field].value;
+}
+
 /* ---- a turn ---- */
 static void turn_snapshot(struct turn *turn)
 {
 	struct rt_bytes state = {0};
-	uint64_t at = turn->at[TURN_SAVE_AT].value;
-	if (at == 0 || turn->state->seq < at || turn->aggregate->save == NULL) {
+	if ((!turn_has_reached(turn, TURN_SAVE_AT) && !turn_has_reached(turn, TURN_CACHE_AT)) ||
+		turn->aggregate->save == NULL) {
 		return;
 	}
 	const char *defect = turn_save(turn, &state);
@@ -437,9 +441,13 @@ static bool turns_are_late(const struct tr_turns *turns)
 static bool turn_compares(struct rt_bytes body)
 {
 	struct pr_field fields[ASK_FIELDS] = {0};
-	struct rt_bytes first;
-	return pr_item_next(&body, TURN_ASK, &first) > 0 && turn_split(first, fields, ASK_FIELDS) &&
-	       fields[ASK_KIND].value == TROUPE__KIND__KIND_STATE;
+	struct rt_bytes last = {0};
+	uint32_t count = 0;
+	while (pr_item_next(&body, TURN_ASK, &last) > 0) {
+		count++;
+	}
+	return count == 3 && turn_split(last, fields, ASK_FIELDS) &&
+	       fields[ASK_KIND].value == TROUPE_STATE;
 }
 
 static void turn_run(struct turn *turn)

@@ -1,51 +1,77 @@
-"""Keeps an object that a state holds in several places one object across a snapshot, which JSON would not.
+"""Deals with what the JSON of a state leaves out.
 
-Such a snapshot has a second line, with pairs of paths: a further place of an object, and its first one. A path has the
-names of fields and the positions of items. Older packages cannot parse that, and replay the events instead.
+If the state holds one object in several places, its snapshot has a second line with pairs of paths: a further place,
+and the first one. A path has the names of fields and the positions of items. Older packages cannot parse that line, and
+replay the events instead.
 """
 from __future__ import annotations
 
 import json
 from collections import deque
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from typing import Any
 
 from . import _pydantic as pydantic
-from ._errors import Invalid
 from ._guard import LEAVES, fields_of, is_mutable
 
 _SEPARATOR = b"\n\0"
+_SEQUENCES = list, tuple, deque
 
 
-def _parts(value: Any) -> Iterable[tuple[Any, Any]]:
-    if isinstance(value, (dict, list, tuple, deque)):
-        items = value.values() if isinstance(value, dict) else value
-        return () if LEAVES.issuperset(map(type, items)) else enumerate(items)
-    is_record = hasattr(type(value), pydantic.MARK) or hasattr(type(value), "__dataclass_fields__")
-    return fields_of(value).items() if is_record and is_mutable(value) else ()
+def _is_record(value: object) -> bool:
+    return hasattr(type(value), "__dataclass_fields__") or hasattr(type(value), pydantic.MARK)
 
 
-def describe(state: object) -> bytes:
-    """Returns what follows the state's JSON in its snapshot. Raises Invalid if that could not be restored."""
-    firsts: dict[int, tuple[Any, ...]] = {}
+def is_same(a: Any, b: Any) -> bool:
+    """Whether two values also agree in what == ignores: types, order, time zones and digits."""
+    if a is b:
+        return True
+    if (kind := type(a)) is not type(b):
+        return False
+    if kind is int or kind is str:
+        return bool(a == b)
+    if isinstance(a, _SEQUENCES):
+        return len(a) == len(b) and all(map(is_same, a, b))
+    if isinstance(a, dict):
+        return len(a) == len(b) and all(map(is_same, a, b)) and all(map(is_same, a.values(), b.values()))
+    if isinstance(a, (set, frozenset)):  # A replay repeats the order of other items, but not that of strings.
+        return a == b and all(type(item) is str for item in a)
+    if _is_record(a):
+        return is_same(fields_of(a), fields_of(b)) and (not hasattr(kind, pydantic.MARK) or bool(a == b))
+    return bool(a == b) and repr(a) == repr(b)
+
+
+def describe_shared(state: object) -> bytes:
+    """Returns what follows the state's JSON in its snapshot."""
+    if LEAVES.issuperset(map(type, vars(state).values())):
+        return b""
+    places: dict[int, tuple[object, Any]] = {}  # the first owner of each object, and the step from there
+    owners: list[Any] = [state]
     links = []
-    owners: list[tuple[tuple[Any, ...], object]] = [((), state)]
-    for path, owner in owners:
-        for step, part in _parts(owner) if path else vars(state).items():
+
+    def path(owner: object, step: Any) -> list[Any]:
+        return [step] if owner is state else [*path(*places[id(owner)]), step]
+
+    for owner in owners:
+        if _is_record(owner):
+            fields = fields_of(owner)
+            steps: Any = fields
+            parts: Any = fields.values()
+        else:
+            parts = owner.values() if isinstance(owner, dict) else owner if isinstance(owner, _SEQUENCES) else ()
+            steps = range(len(parts))
+        for step, part in () if LEAVES.issuperset(map(type, parts)) else zip(steps, parts):
             if type(part) in LEAVES:
                 continue
-            if id(part) not in firsts:
-                firsts[id(part)] = place = (*path, step)
-                owners.append((place, part))
+            if id(part) not in places:
+                places[id(part)] = owner, step
+                owners.append(part)
             elif is_mutable(part):
-                if isinstance(owner, tuple):
-                    raise Invalid("a tuple holds a mutable object that the state also has in another place", path[0])
-                links.append(((*path, step), firsts[id(part)]))
+                links.append((path(owner, step), path(*places[id(part)])))
     return _SEPARATOR + json.dumps(links, separators=(",", ":")).encode() if links else b""
 
 
 def restore(snapshot: bytes, decode: Callable[[bytes], Any]) -> Any:
-    """Returns the state of a snapshot. Raises if the places of one object do not read it alike."""
     text, _, links = snapshot.partition(_SEPARATOR)
     state = decode(text)
     if links:
@@ -54,23 +80,32 @@ def restore(snapshot: bytes, decode: Callable[[bytes], Any]) -> Any:
 
 
 def _link(state: object, links: list[list[list[Any]]]) -> None:
-    keys: dict[int, list[Any]] = {}
+    """Raises if the places of an object have read it differently, so that the entity is replayed instead."""
+    keys: dict[int, tuple[object, list[Any]]] = {}
 
     def key_at(owner: Any, position: int) -> Any:
         if not isinstance(owner, dict):
             return position
-        return (keys.get(id(owner)) or keys.setdefault(id(owner), list(owner)))[position]
+        return (keys.get(id(owner)) or keys.setdefault(id(owner), (owner, list(owner))))[1][position]
 
-    def follow(value: Any, path: list[Any]) -> Any:
+    def get(path: list[Any]) -> Any:
+        value: Any = state
         for step in path:
             value = getattr(value, step) if isinstance(step, str) else value[key_at(value, step)]
         return value
 
-    for (*path, step), first in links:
-        owner, shared = follow(state, path), follow(state, first)
-        if type(copy := follow(owner, [step])) is not type(shared) or copy != shared:
-            raise Invalid("one object is in two places, which read it differently", first[0])
+    def put(path: list[Any], value: object) -> None:
+        owner, step = get(path[:-1]), path[-1]
         if isinstance(step, str):
-            object.__setattr__(owner, step, shared)
+            object.__setattr__(owner, step, value)
+        elif isinstance(owner, tuple):
+            put(path[:-1], tuple.__new__(type(owner), (*owner[:step], value, *owner[step + 1:])))
         else:
-            owner[key_at(owner, step)] = shared
+            owner[key_at(owner, step)] = value
+
+    for path, first in links:
+        if get(path) != get(first) and not is_same(get(path), get(first)):
+            raise ValueError(f"the fields {first[0]} and {path[0]} share an object, but give it different types")
+    # The first pass may replace a tuple that is itself in several places.
+    for path, first in links * 2:
+        put(path, get(first))

@@ -13,10 +13,10 @@ from time import monotonic
 from types import GeneratorType
 from typing import Any
 
-from . import _aliases as aliases
 from . import _refusals as refusals
 from . import _pydantic as pydantic
 from . import _slips as slips
+from . import _snapshots as snapshots
 from ._aggregate import Aggregate, Context, Reply, parse_ask
 from ._delete import DELETED_EVENT, Delete
 from ._effects import Effect
@@ -30,7 +30,7 @@ from ._wire import HEADS, MANY, STATE, blob, heads, number, parser
 
 log = logging.getLogger("troupe")
 parse_event = parser([b"", 1, b"", MANY, 0])
-_parse_turn = parser([0, b"", b"", 0, b"", MANY, MANY, 0, 0, 0], time_field=8)
+_parse_turn = parser([0, b"", b"", 0, b"", MANY, MANY, 0, 0, 0, 0], time_field=8)
 _FIELD_1, _FIELD_2, _FIELD_3 = map(heads, (1, 2, 3))
 _MISSING = number(3, 1)
 _SNAPSHOT_MAX = 12 << 20
@@ -272,6 +272,17 @@ def _replay(model: Model, state: Aggregate, events: list[bytes]) -> None:
             check_evolved(state, returned)
 
 
+def _exact_snapshot(model: Model, state: Aggregate) -> bytes:
+    """A snapshot for the node's cache, or none unless it restores the very same state."""
+    try:
+        saved = model.save(state) + snapshots.describe_shared(state)
+        is_exact = len(saved) <= _SNAPSHOT_MAX and snapshots.is_same(
+            vars(state), vars(snapshots.restore(saved, model.restore)))
+    except Exception:
+        return b""
+    return blob(2, saved) if is_exact else b""
+
+
 def _weigh(state: Aggregate) -> int:
     size, seen = _ENTRY_BYTES + getsizeof(state.__dict__), set()
     parts = list(state.__dict__.values())
@@ -348,7 +359,7 @@ class States:
             self._free_bytes += self._kept.pop(key).context._size
 
     def _turn(self, base: int, turn: bytes, timers: bool) -> bytes:
-        key, type_name, id, seq, snapshot, events, asks, time_ms, save_at, fresh = _parse_turn(turn)
+        key, type_name, id, seq, snapshot, events, asks, time_ms, save_at, fresh, cache_at = _parse_turn(turn)
         key |= base
         if type_name:
             self._begin(key, self._models[type_name], Context(id.decode(), seq),
@@ -371,8 +382,8 @@ class States:
         context._time = time_ms
         out: list[bytes] = []
         for ask in asks:
-            # A turn that begins with the state is run whole, because the node compares that with the last state.
-            if out and monotonic() > self._deadline and parse_ask(asks[0])[0] != STATE:
+            # A command between two reads of the state is run whole, because the node compares them.
+            if out and monotonic() > self._deadline and (len(asks) != 3 or parse_ask(asks[2])[0] != STATE):
                 break
             try:
                 outcome = _outcome(model, state, ask, timers)
@@ -385,6 +396,8 @@ class States:
             out.append(_FIELD_1[size] + outcome if (size := len(outcome)) < HEADS else blob(1, outcome))
         if save_at and save_at <= context.seq:
             out.append(self._snapshot(model, state))
+        elif cache_at and cache_at <= context.seq:
+            out.append(_exact_snapshot(model, state))
         if asks and (not context._size or model.grows and context._grown * 4 >= context._size):
             self._kept.move_to_end(key)
             self._account(model, state)
@@ -400,7 +413,7 @@ class States:
     def _begin(self, key: int, model: Model, context: Context, snapshot: bytes | None) -> None:
         self._drop(key)
         try:
-            state = model.cls() if snapshot is None else aliases.restore(snapshot, model.restore)
+            state = model.cls() if snapshot is None else snapshots.restore(snapshot, model.restore)
         except Exception as error:
             log.warning("%s/%s: the snapshot cannot be read: %s", model.name, context.id, error)
         else:
@@ -409,7 +422,7 @@ class States:
 
     def _snapshot(self, model: Model, state: Aggregate) -> bytes:
         try:
-            saved = model.save(state) + aliases.describe(state)
+            saved = model.save(state) + snapshots.describe_shared(state)
             if len(saved) > _SNAPSHOT_MAX:
                 raise Invalid(f"the state has {len(saved)} bytes, and the limit is {_SNAPSHOT_MAX}")
             return blob(2, saved)

@@ -1,7 +1,8 @@
-// Keeps an object that a state holds in several places one object across a snapshot, which JSON would not.
+// Deals with what the JSON of a state leaves out.
 //
-// Such a snapshot has a second line, with pairs of paths: a further place of an object, and its first one. Older
-// packages cannot parse that, and replay the events instead.
+// If the state holds one object in several places, its snapshot has a second line with pairs of paths: a further place,
+// and the first one. Older packages cannot parse that line, and replay the events instead.
+import { changeIn } from "./state-copy.js";
 
 type Struct = Record<string, unknown>;
 type Path = string[];
@@ -10,8 +11,17 @@ const SEPARATOR = "\n\0";
 
 const isObject = (value: unknown): value is Struct => typeof value === "object" && value !== null;
 
+/** Whether two values are equal, with the same prototypes and the same order of keys. */
+export function isSame(a: unknown, b: unknown): boolean {
+  if (!isObject(a) || !isObject(b)) return Object.is(a, b);
+  if (Object.getPrototypeOf(a) !== Object.getPrototypeOf(b)) return false;
+  if (a instanceof Date) return Number(a) === Number(b);
+  const [keys, others] = [Object.keys(a), Object.keys(b)];
+  return keys.length === others.length && keys.every((key, i) => key === others[i] && isSame(a[key], b[key]));
+}
+
 /** Returns what follows the state's JSON in its snapshot. */
-export function describeAliases(state: unknown): string {
+export function describeShared(state: unknown): string {
   const firsts = new Map<Struct, Path>(isObject(state) ? [[state, []]] : []);
   const links: Path[][] = [];
   for (const [owner, path] of firsts) {
@@ -41,7 +51,7 @@ export function restore(snapshot: string, parse: (text: string) => unknown): unk
   const state = parse(text);
   for (const [path, first] of links ? (JSON.parse(links) as Path[][]) : []) {
     const value = follow(state, first);
-    if (Object.keys(follow(state, path)).length !== Object.keys(value).length)
+    if (changeIn(follow(state, path), value) !== undefined)
       throw new TypeError(`the fields ${first[0]} and ${path[0]} share an object, but their types differ`);
     Object.defineProperty(follow(state, path.slice(0, -1)), path[path.length - 1], { value });
   }

@@ -1,10 +1,10 @@
 // The worker's hot path: executes the Turns that a node sends, and encodes their Results (work.proto).
-import { describeAliases, restore } from "./aliases.js";
 import { writeEffect } from "./effects.js";
 import { DELETED } from "./events.js";
 import { type Repeats, textOf, traceOf } from "./log.js";
 import { Reader, Writer } from "./protobuf.js";
 import type { Ask, Plans, Rules } from "./rules.js";
+import { describeShared, isSame, restore } from "./snapshots.js";
 import { type Budget, Kept } from "./states.js";
 import { writeTimer } from "./timers.js";
 import { uuidOf } from "./uuid.js";
@@ -72,6 +72,7 @@ class Turn {
   timeMs = 0;
   saveAt = 0;
   fresh = false;
+  cacheAt = 0;
 
   constructor(from: Reader) {
     while (from.next()) {
@@ -85,6 +86,7 @@ class Turn {
       else if (from.field === 8) this.timeMs = from.number;
       else if (from.field === 9) this.saveAt = from.number;
       else if (from.field === 10) this.fresh = from.number !== 0;
+      else if (from.field === 11) this.cacheAt = from.number;
     }
   }
 }
@@ -154,6 +156,17 @@ function answer(kept: Kept, ask: WireAsk, timeMs: number, hasTimers: boolean, ou
     out.bytes(1, DELETED).end(event);
   }
   return out.bytes(3, decision.reply);
+}
+
+/** A snapshot for the node's cache, or none unless it restores the very same state. */
+function exactSnapshot({ rules, state }: Kept): string | undefined {
+  try {
+    const saved = rules.printState(state) + describeShared(state);
+    const restored = restore(saved, (text) => rules.state.parse(text));
+    return Buffer.byteLength(saved) <= SNAPSHOT_MAX && isSame(state, restored) ? saved : undefined;
+  } catch {
+    return undefined;
+  }
 }
 
 /** Takes the turns of one session, and has its states. */
@@ -227,9 +240,10 @@ export class Taker {
     } catch (error) {
       return out.bytes(4, this.#fail(kept, `event ${kept.seq + 1}`, error));
     }
+    // A command between two reads of the state is run whole, because the node compares them.
+    const compares = turn.asks.length === 3 && turn.asks[2].kind === Kind.state;
     for (const ask of turn.asks) {
-      // A turn that begins with the state is run whole, because the node compares that with the last state.
-      if (ask !== turn.asks[0] && performance.now() > this.#deadlineMs && turn.asks[0].kind !== Kind.state) break;
+      if (ask !== turn.asks[0] && !compares && performance.now() > this.#deadlineMs) break;
       const outcome = out.begin(1);
       try {
         answer(kept, ask, turn.timeMs, this.hasTimers, out).end(outcome);
@@ -242,6 +256,7 @@ export class Taker {
       }
     }
     if (turn.saveAt > 0 && kept.seq >= turn.saveAt) out.bytes(2, this.#snapshot(kept));
+    else if (turn.cacheAt > 0 && kept.seq >= turn.cacheAt) out.bytes(2, exactSnapshot(kept));
     try {
       if (turn.asks.length > 0) this.budget.use(kept);
       else this.budget.spare(kept);
@@ -274,7 +289,7 @@ export class Taker {
 
   #snapshot({ rules, id, state }: Kept): string | undefined {
     try {
-      const text = rules.printState(state) + describeAliases(state);
+      const text = rules.printState(state) + describeShared(state);
       const size = Buffer.byteLength(text);
       if (size > SNAPSHOT_MAX) throw new RangeError(`the state has ${size} bytes; the limit is ${SNAPSHOT_MAX}`);
       return text;

@@ -1,0 +1,60 @@
+"""A state is offered to the node's cache only if its snapshot restores exactly that state."""
+import unittest
+from collections import Counter
+from dataclasses import dataclass
+from datetime import datetime, timezone
+from typing import Any, Optional
+from zoneinfo import ZoneInfo
+
+from troupe import Aggregate, command
+from troupe import _snapshots as snapshots
+from troupe import _wire as wire
+from troupe._model import model_of
+from troupe._turns import _exact_snapshot
+
+
+@dataclass(eq=False)
+class Voucher:
+    cents: int
+    left: int = 0
+
+    def __post_init__(self) -> None:
+        self.left = self.cents
+
+
+class Drawer(Aggregate):
+    voucher: Optional[Voucher] = None
+    log: list[tuple[str, Voucher]] = []
+    due: Optional[datetime] = None
+    sizes: set[int] = set()
+    rate: float = 0.0
+    other: Any = None
+
+    @command
+    def fill(self) -> Voucher:
+        return Voucher(1)
+
+    def evolve(self, event: Voucher) -> None:
+        self.voucher = event
+
+
+def offered(**fields: Any) -> bytes:
+    model, state = model_of(Drawer), Drawer()
+    vars(state).update(fields)
+    return bytes(wire.parse(_exact_snapshot(model, state), [b"", b""])[1])
+
+
+class Exactness(unittest.TestCase):
+    def test_a_state_that_would_come_back_changed_is_not_offered(self) -> None:
+        used = Voucher(5)
+        used.left = 2
+        noon = datetime(2026, 3, 1, 12, tzinfo=timezone.utc)
+        self.assertTrue(offered(voucher=Voucher(5), due=noon, rate=.5, other={"a": [1]}))
+        for name, value in [("voucher", used), ("due", noon.astimezone(ZoneInfo("Europe/Berlin"))), ("sizes", {8, 16}),
+                            ("rate", 0), ("other", (1, 2)), ("other", Counter("a"))]:
+            self.assertEqual(offered(**{name: value}), b"", name)
+
+    def test_a_shared_object_stays_one_also_in_a_shared_tuple(self) -> None:
+        entry = "bought", Voucher(5)
+        state = snapshots.restore(offered(voucher=entry[1], log=[entry, entry]), model_of(Drawer).restore)
+        self.assertEqual([voucher is state.voucher for _, voucher in state.log], [True, True])
