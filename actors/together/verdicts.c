@@ -297,7 +297,11 @@ static void verdicts_ask(struct ac_source *source)
 void ac_verdicts_admit(struct ac_txn *txn)
 {
 	struct ac_source *source = verdicts_source(txn->home, txn->verdict);
-	if (txn->part.together.cause_offset > source->floor) {
+	/* A step within one shard is sent before its lock is committed, so its offset proves
+	 * nothing once it has left the thread that holds that lock. */
+	const bool is_stray =
+		source->shard == txn->shard->index && !ac_request_is_local(txn->caller);
+	if (!is_stray && txn->part.together.cause_offset > source->floor) {
 		txn->part.lookup = AC_PART_NEVER;
 		ac_part_decide(txn);
 		return;
