@@ -72,7 +72,8 @@ class Python(unittest.TestCase):
     def start(self, *options):
         self.node = self.enterContext(
             Node(args=["--examples", "no", "--shards", "1", "--check-states", "no", *options]))
-        self.client = self.enterContext(wire.RetryingClient(self.node.url))
+        self.client = wire.TroupeClient(self.node.host, self.node.port, timeout=120)
+        self.addCleanup(self.client.link.close)
         self.home = Path(self.enterContext(tempfile.TemporaryDirectory()))
         (self.home / self.name).write_text(self.source)
         (self.home / "node_modules").symlink_to(ROOT + "/build/typescript/node_modules")
@@ -95,16 +96,16 @@ class Python(unittest.TestCase):
 
     def slow_after_fast(self, ids):
         self.start()
-        for _ in range(10):
+        for _ in range(30):
             self.add(ids)
-        self.add(ids, 30)
+        self.add(ids, 100)
         self.assertNotIn("is gone", self.node.log())
 
     def test_slow_commands_to_many_entities_do_not_end_the_session(self):
-        self.slow_after_fast(list(map(str, range(200))))
+        self.slow_after_fast(list(map(str, range(100))))
 
     def test_slow_commands_to_one_entity_do_not_end_the_session(self):
-        self.slow_after_fast("a" * 200)
+        self.slow_after_fast("a" * 100)
 
 
 class TypeScript(Python):
