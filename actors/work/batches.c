@@ -13,7 +13,9 @@
 #define BATCH_BYTES     (2u * 1024u * 1024u) /* a batch ends with the turn that reaches this size */
 #define RESULTS_MAX     (256u * 1024u * 1024u)
 /* A result waits for the end of its batch, and meanwhile its caller gives no work to the other
- * workers. So a batch has only a few turns if each takes far longer than a message. */
+ * workers. So a batch has only a few turns if each takes far longer than a message. Small
+ * batches cannot tell slow turns from a delay, so a full one is timed again after SLOW_BATCHES. */
+#define SLOW_BATCHES    16u
 #define SLOW_TURN_MS    4u
 #define SLOW_TURNS      4u
 
@@ -109,8 +111,9 @@ static void batch_begin(struct ac_session *session, struct pr_buffer *message, u
 		pr_buffer_bytes(message, TURNS_TURN, rt_bytes_of(turn->bytes, turn->size));
 		next = STAILQ_FIRST(&session->queue);
 	} while (next != NULL && !turn->alone && !next->alone && message->size < BATCH_BYTES &&
-		 !(session->is_slow && batch->count == SLOW_TURNS) &&
+		 !(session->small_batches > 0 && batch->count == SLOW_TURNS) &&
 		 batch->weight + next->weight <= ac_session_batch_limit(session));
+	session->small_batches -= session->small_batches > 0;
 }
 
 void ac_batches_send(struct ac_session *session, uint64_t now_ms)
@@ -164,7 +167,11 @@ static void batch_adapt(struct ac_session *session, const struct ac_batch *batch
 {
 	uint32_t batch_limit = ac_session_batch_limit(session);
 	uint64_t took_ms = now_ms - batch->sent_ms;
-	session->is_slow = took_ms >= (uint64_t)SLOW_TURN_MS * batch->count;
+	session->fastest_ms = took_ms < session->fastest_ms ? took_ms : session->fastest_ms;
+	if (batch->count > SLOW_TURNS &&
+		took_ms - session->fastest_ms >= (uint64_t)SLOW_TURN_MS * batch->count) {
+		session->small_batches = SLOW_BATCHES;
+	}
 	if (took_ms > session->patience_ms / 8) {
 		batch_limit = ((batch->weight < batch_limit ? batch->weight : batch_limit) + 1) / 2;
 	} else if (took_ms < session->patience_ms / 32 && batch->weight * 2 > batch_limit) {

@@ -169,6 +169,7 @@ static void session_begin(struct ac_sessions *sessions, const struct ac_session_
 	session->patience_ms = options->patience_ms;
 	session->leniency = options->leniency;
 	session->batch_limit = AC_BATCH_LIMIT_INITIAL;
+	session->fastest_ms = UINT64_MAX;
 	session->begun_ms = session->owes_since_ms = rt_clock_now_ms();
 	STAILQ_INIT(&session->queue);
 	STAILQ_INIT(&session->batches);

@@ -64,7 +64,8 @@ struct ac_session {
 	_Atomic bool hands_over;        /* since the last batch, an entity has been about to move */
 	_Atomic uint64_t stay_until_ms; /* see ac_assignment_note_standby */
 	uint64_t told_ms;               /* when a poll last got its response */
-	bool is_slow;                   /* the turns of the last batch took milliseconds each */
+	uint64_t fastest_ms;            /* the shortest time of a batch, taken for the round trip */
+	uint32_t small_batches;         /* how many of the next batches get only a few turns */
 	_Atomic bool sheds;             /* see ac_session_sheds */
 	uint64_t ticked_turns;          /* `turns` at the last tick */
 

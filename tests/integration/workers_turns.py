@@ -32,7 +32,7 @@ class Cart(Aggregate):
 
     @command
     def add(self, ms: int) -> Reply[dict[str, int], Added]:
-        time.sleep(ms / 1000)
+        time.sleep(ms / 1000)  # This is the slow command itself, which the node times by its own clock.
         return Reply({"sum": sum(line.count for line in [*self.lines, *self.named.values()])}, Added())
 
     def evolve(self, event: Added) -> None:
