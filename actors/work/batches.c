@@ -15,7 +15,7 @@
 /* A result waits for the end of its batch, and meanwhile its caller gives no work to the other
  * workers. So a batch has only a few turns if each takes far longer than a message. Small
  * batches cannot tell slow turns from a delay, so a full one is timed again after SLOW_BATCHES. */
-#define SLOW_BATCHES    16u
+#define SLOW_BATCHES    64u
 #define SLOW_TURN_MS    4u
 #define SLOW_TURNS      4u
 
