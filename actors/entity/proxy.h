@@ -98,6 +98,7 @@ struct ac_proxy {
 	/* How many times the type's snapshots had been invalidated by the time that the worker
 	 * created this entity's state. */
 	uint32_t retirements;
+	uint64_t save_at; /* from which sequence number the last turn asked for a snapshot, or 0 */
 	/* How many more turns ask the worker for a state for the shard's cache, and whether the
 	 * last turn did. */
 	uint8_t cache_turns;

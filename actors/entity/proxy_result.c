@@ -405,6 +405,9 @@ static void result_take_state(struct ac_proxy *proxy, const struct fields *field
 			(proxy->caches ? ac_snapshot_keep_for_cache : ac_snapshot_keep)(
 				proxy->entity, fields->at[RESULT_SNAPSHOT].bytes, version);
 		}
+	} else if (proxy->begun && proxy->save_at != 0 && proxy->save_at <= proxy->seq) {
+		/* The worker has declined. Each attempt costs it a pass over the whole state. */
+		ac_snapshot_postpone(proxy->entity);
 	}
 	if (proxies->sample != NULL && proxy->seq > 0) {
 		proxies->sample(proxies->sample_arg, proxy, NULL);

@@ -93,9 +93,11 @@ static void turn_give(struct ac_proxy *proxy, struct pr_buffer *text, uint64_t e
 		}
 		pr_buffer_varint(text, TURN_TIME, proxy->time_ms);
 	}
+	proxy->save_at = 0;
 	if (proxy->whole && proxy->entity != NULL &&
 		proxy->entity->aggregate->snapshot_version != 0) {
-		pr_buffer_varint(text, TURN_SAVE_AT, ac_snapshot_due_at(proxy->entity));
+		proxy->save_at = ac_snapshot_due_at(proxy->entity);
+		pr_buffer_varint(text, TURN_SAVE_AT, proxy->save_at);
 		pr_buffer_varint(text, TURN_CACHE_AT, turn_cache_at(proxy));
 	}
 	RT_ASSERT(!text->failed);

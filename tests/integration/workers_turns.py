@@ -68,6 +68,11 @@ def setUpModule():
 
 class Python(unittest.TestCase):
     program, name, source = sys.executable, "cart.py", PYTHON
+    changed_by_a_restore = PYTHON.replace("count: int = 0", """count: int = 0
+
+    def __post_init__(self):
+        print("<attempt>", flush=True)
+        self.count = 0""")
 
     def start(self, *options):
         self.node = self.enterContext(
@@ -94,6 +99,15 @@ class Python(unittest.TestCase):
             thread["cachedLoads"] for thread in self.client.status()["threads"]) > 50)
         self.assertNotIn("snapshot", (self.home / "log").read_text())
 
+    def test_a_snapshot_that_would_change_the_state_is_refused_and_tried_ever_more_rarely(self):
+        self.source = self.changed_by_a_restore
+        self.start()
+        for _ in range(300):
+            self.add("a")
+        log = (self.home / "log").read_text()
+        self.assertIn("would come back changed", log)
+        self.assertIn(log.count("<attempt>"), range(2, 50))
+
     def slow_after_fast(self, ids):
         self.start()
         for _ in range(30):
@@ -110,14 +124,18 @@ class Python(unittest.TestCase):
 
 class TypeScript(Python):
     program, name, source = "node", "cart.mjs", JAVASCRIPT
+    changed_by_a_restore = JAVASCRIPT.replace("state: {", "state: { note: t.object({ n: t.int }).default({ n: 0 }),")
+    changed_by_a_restore = changed_by_a_restore.replace("state.current.count++;", """state.current.count++;
+        state.note = new (class { get n() { console.log("<attempt>"); return 0; } })();""")
 
     def test_a_state_that_would_lose_its_methods_is_replayed(self):
         self.source = JAVASCRIPT.replace("current = { count: 0 }", "current = new Line()").replace(
             "current.count++", "current.add()")
         self.source = "class Line { count = 0; add() { this.count++; } }" + self.source
         self.start("--memory", "1K")
-        for _ in range(30):
+        for _ in range(120):  # This passes the first snapshots.
             self.add("abcdefgh")
+        self.assertIn("state.lines.1 would come back changed", (self.home / "log").read_text())
 
 
 if __name__ == "__main__":

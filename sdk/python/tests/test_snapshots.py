@@ -1,4 +1,4 @@
-"""A state is offered to the node's cache only if its snapshot restores exactly that state."""
+"""A snapshot is taken only if it restores the same state."""
 import unittest
 from collections import Counter
 from dataclasses import dataclass
@@ -10,7 +10,7 @@ from troupe import Aggregate, command
 from troupe import _snapshots as snapshots
 from troupe import _wire as wire
 from troupe._model import model_of
-from troupe._turns import _exact_snapshot
+from troupe._turns import Context, States, _exact_snapshot
 
 
 @dataclass(eq=False)
@@ -44,7 +44,26 @@ def offered(**fields: Any) -> bytes:
     return bytes(wire.parse(_exact_snapshot(model, state), [b"", b""])[1])
 
 
+def taken(**fields: Any) -> bytes:
+    model, state = model_of(Drawer), Drawer()
+    state.context = Context("d", 50)
+    vars(state).update(fields)
+    return States([model], 1 << 20)._snapshot(model, state)
+
+
 class Exactness(unittest.TestCase):
+    def test_a_snapshot_that_would_change_the_state_is_refused_with_the_name_of_the_field(self) -> None:
+        used = Voucher(5)
+        used.left = 2
+        for name, value in [("voucher", used), ("due", datetime(2026, 3, 1, tzinfo=ZoneInfo("Europe/Berlin"))),
+                            ("other", (1, 2)), ("other", Counter("a"))]:
+            with self.subTest(value), self.assertLogs("troupe", "ERROR") as logs:
+                self.assertEqual(taken(**{name: value}), b"")
+                self.assertIn(f"the field {name} would", logs.output[-1])
+
+    def test_what_the_types_leave_open_costs_no_snapshot(self) -> None:
+        self.assertTrue(taken(sizes={16, 8}, rate=0, due=datetime(2026, 3, 1, tzinfo=ZoneInfo("UTC"))))
+
     def test_a_state_that_would_come_back_changed_is_not_offered(self) -> None:
         used = Voucher(5)
         used.left = 2

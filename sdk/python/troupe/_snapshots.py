@@ -9,6 +9,9 @@ from __future__ import annotations
 import json
 from collections import deque
 from collections.abc import Callable
+from datetime import datetime, time
+from decimal import Decimal
+from itertools import repeat
 from typing import Any
 
 from . import _pydantic as pydantic
@@ -22,23 +25,41 @@ def _is_record(value: object) -> bool:
     return hasattr(type(value), "__dataclass_fields__") or hasattr(type(value), pydantic.MARK)
 
 
-def is_same(a: Any, b: Any) -> bool:
-    """Whether two values also agree in what == ignores: types, order, time zones and digits."""
+def is_same(a: Any, b: Any, exact: bool = True) -> bool:
+    """Whether two values also agree in what == ignores: types, order, time zones and digits.
+
+    Without `exact`, it allows what the declared types leave open: the order in a set, and 1.0 for 1.
+    """
     if a is b:
         return True
     if (kind := type(a)) is not type(b):
-        return False
+        return not exact and kind is int and isinstance(b, (float, Decimal)) and bool(a == b)
     if kind is int or kind is str:
         return bool(a == b)
     if isinstance(a, _SEQUENCES):
-        return len(a) == len(b) and all(map(is_same, a, b))
+        return (len(a) == len(b) and all(map(is_same, a, b, repeat(exact)))
+                and (not isinstance(a, deque) or a.maxlen == b.maxlen))
     if isinstance(a, dict):
-        return len(a) == len(b) and all(map(is_same, a, b)) and all(map(is_same, a.values(), b.values()))
+        return len(a) == len(b) and all(map(is_same, [*a, *a.values()], [*b, *b.values()], repeat(exact)))
     if isinstance(a, (set, frozenset)):  # A replay repeats the order of other items, but not that of strings.
-        return a == b and all(type(item) is str for item in a)
-    if _is_record(a):
-        return is_same(fields_of(a), fields_of(b)) and (not hasattr(kind, pydantic.MARK) or bool(a == b))
-    return bool(a == b) and repr(a) == repr(b)
+        others = {item: item for item in b}
+        return a == b and all(type(item) is str or not exact and is_same(item, others[item], exact) for item in a)
+    if _is_record(a) or getattr(kind, "__eq__") is object.__eq__ and hasattr(a, "__dict__"):
+        return changed_field(a, b, exact) is None and (
+            not hasattr(kind, pydantic.MARK) or is_same(a.__pydantic_private__, b.__pydantic_private__, exact)
+            and is_same(a.__pydantic_extra__, b.__pydantic_extra__, exact))
+    if isinstance(a, (datetime, time)) and a.tzinfo and a.tzinfo.utcoffset(None) is None and a.tzinfo != b.tzinfo:
+        return False  # JSON has the offset, but not the zone's rules.
+    return bool(a == b) and (not exact or repr(a) == repr(b))
+
+
+def changed_field(a: object, b: object, exact: bool) -> str | None:
+    """Returns the name of a field that differs between two objects, or None."""
+    fields, others = fields_of(a), fields_of(b)
+    for name, value in fields.items():
+        if not is_same(value, others[name] if name in others else getattr(b, name, others), exact):
+            return name
+    return None
 
 
 def describe_shared(state: object) -> bytes:

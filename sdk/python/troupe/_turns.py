@@ -272,15 +272,24 @@ def _replay(model: Model, state: Aggregate, events: list[bytes]) -> None:
             check_evolved(state, returned)
 
 
+def _checked_snapshot(model: Model, state: Aggregate, exact: bool) -> bytes:
+    """Raises unless the snapshot restores the same state."""
+    saved = model.save(state) + snapshots.describe_shared(state)
+    if len(saved) > _SNAPSHOT_MAX:
+        raise Invalid(f"the state has {len(saved)} bytes, and the limit is {_SNAPSHOT_MAX}")
+    restored = snapshots.restore(saved, model.restore)
+    if (name := snapshots.changed_field(state, restored, exact)) is not None:
+        raise Invalid(f"the field {name} would come back changed, so each load replays the events; look for a value "
+                      "of another type than declared, a named time zone, or a __post_init__ that sets a field")
+    return blob(2, saved)
+
+
 def _exact_snapshot(model: Model, state: Aggregate) -> bytes:
     """A snapshot for the node's cache, or none unless it restores the very same state."""
     try:
-        saved = model.save(state) + snapshots.describe_shared(state)
-        is_exact = len(saved) <= _SNAPSHOT_MAX and snapshots.is_same(
-            vars(state), vars(snapshots.restore(saved, model.restore)))
+        return _checked_snapshot(model, state, exact=True)
     except Exception:
         return b""
-    return blob(2, saved) if is_exact else b""
 
 
 def _weigh(state: Aggregate) -> int:
@@ -422,10 +431,7 @@ class States:
 
     def _snapshot(self, model: Model, state: Aggregate) -> bytes:
         try:
-            saved = model.save(state) + snapshots.describe_shared(state)
-            if len(saved) > _SNAPSHOT_MAX:
-                raise Invalid(f"the state has {len(saved)} bytes, and the limit is {_SNAPSHOT_MAX}")
-            return blob(2, saved)
+            return _checked_snapshot(model, state, exact=False)
         except Exception as error:
             if model not in self._unsaved:
                 self._unsaved.add(model)

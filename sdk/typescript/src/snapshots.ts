@@ -11,13 +11,25 @@ const SEPARATOR = "\n\0";
 
 const isObject = (value: unknown): value is Struct => typeof value === "object" && value !== null;
 
-/** Whether two values are equal, with the same prototypes and the same order of keys. */
-export function isSame(a: unknown, b: unknown): boolean {
-  if (!isObject(a) || !isObject(b)) return Object.is(a, b);
-  if (Object.getPrototypeOf(a) !== Object.getPrototypeOf(b)) return false;
-  if (a instanceof Date) return Number(a) === Number(b);
+const prototypeOf = (value: Struct, exact: boolean): unknown =>
+  Object.getPrototypeOf(value) ?? (exact ? null : Object.prototype);
+
+/**
+ * Returns the path of a difference between two values, or undefined. Classes count. Without `exact`, it allows what the
+ * declared types leave open: the order of fields, a missing field for an undefined one, and 0 for -0.
+ */
+export function difference(a: unknown, b: unknown, exact: boolean): string | undefined {
+  if (!isObject(a) || !isObject(b)) return Object.is(a, b) || (!exact && a === b) ? undefined : "";
+  if (prototypeOf(a, exact) !== prototypeOf(b, exact)) return "";
+  if (a instanceof Date) return Number(a) === Number(b) ? undefined : "";
   const [keys, others] = [Object.keys(a), Object.keys(b)];
-  return keys.length === others.length && keys.every((key, i) => key === others[i] && isSame(a[key], b[key]));
+  const hasSameKeys = keys.length === others.length && keys.every((key, i) => key === others[i]);
+  if (exact && !hasSameKeys) return "";
+  for (const key of hasSameKeys ? keys : new Set([...keys, ...others])) {
+    const path = difference(a[key], b[key], exact);
+    if (path !== undefined) return `.${key}${path}`;
+  }
+  return undefined;
 }
 
 /** Returns what follows the state's JSON in its snapshot. */

@@ -4,7 +4,7 @@ import { DELETED } from "./events.js";
 import { type Repeats, textOf, traceOf } from "./log.js";
 import { Reader, Writer } from "./protobuf.js";
 import type { Ask, Plans, Rules } from "./rules.js";
-import { describeShared, isSame, restore } from "./snapshots.js";
+import { describeShared, difference, restore } from "./snapshots.js";
 import { type Budget, Kept } from "./states.js";
 import { writeTimer } from "./timers.js";
 import { uuidOf } from "./uuid.js";
@@ -158,12 +158,24 @@ function answer(kept: Kept, ask: WireAsk, timeMs: number, hasTimers: boolean, ou
   return out.bytes(3, decision.reply);
 }
 
+/** Throws unless the snapshot restores the same state. */
+function checkedSnapshot({ rules, state }: Kept, exact: boolean): string {
+  const saved = rules.printState(state) + describeShared(state);
+  const size = Buffer.byteLength(saved);
+  if (size > SNAPSHOT_MAX) throw new RangeError(`the state has ${size} bytes; the limit is ${SNAPSHOT_MAX}`);
+  const restored = restore(saved, (text) => rules.state.parse(text));
+  const path = difference(state, restored, exact);
+  if (path === undefined) return saved;
+  throw new TypeError(
+    `state${path} would come back changed, so each load replays the events; ` +
+      "look for an instance of a class, or a cleared field that has a default",
+  );
+}
+
 /** A snapshot for the node's cache, or none unless it restores the very same state. */
-function exactSnapshot({ rules, state }: Kept): string | undefined {
+function exactSnapshot(kept: Kept): string | undefined {
   try {
-    const saved = rules.printState(state) + describeShared(state);
-    const restored = restore(saved, (text) => rules.state.parse(text));
-    return Buffer.byteLength(saved) <= SNAPSHOT_MAX && isSame(state, restored) ? saved : undefined;
+    return checkedSnapshot(kept, true);
   } catch {
     return undefined;
   }
@@ -287,12 +299,10 @@ export class Taker {
     return this.#states.get(key);
   }
 
-  #snapshot({ rules, id, state }: Kept): string | undefined {
+  #snapshot(kept: Kept): string | undefined {
+    const { rules, id } = kept;
     try {
-      const text = rules.printState(state) + describeShared(state);
-      const size = Buffer.byteLength(text);
-      if (size > SNAPSHOT_MAX) throw new RangeError(`the state has ${size} bytes; the limit is ${SNAPSHOT_MAX}`);
-      return text;
+      return checkedSnapshot(kept, false);
     } catch (error) {
       this.log.add(
         "warn",
