@@ -7,7 +7,9 @@ import contextlib
 import json
 import os
 import shutil
+import signal
 import time
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
@@ -21,7 +23,7 @@ EVENTS = int(os.environ.get("BENCH_EVENTS", 20))
 ACCOUNT_BYTES = 1000  # in memory, with so many events
 EVENT_BYTES = 8  # the payload of a small deposit
 CHECKPOINT_COMMANDS = (256 << 20) // 100  # The record of such a deposit takes at least 100 bytes of the journal.
-GENERATED, FEW = ("--prefix", "acc-"), ("--prefix", "few-")
+GENERATED = ("--prefix", "acc-")
 
 
 def _troupe(node: Node, *words: str) -> Any:
@@ -60,18 +62,29 @@ def _rate_with_checkpoint(node: Node, seconds: float) -> float:
     return sum(part["commands"] for part in parts) / sum(part["seconds"] for part in parts)
 
 
-def _round(node: Node, postgres: Postgres, seconds: float) -> dict[str, float]:
+@contextlib.contextmanager
+def _paused(node: Node) -> Iterator[None]:
+    """The node's background work can last minutes. This way it slows the node's next round, and not the controls."""
+    node.process.send_signal(signal.SIGSTOP)
+    try:
+        yield
+    finally:
+        node.process.send_signal(signal.SIGCONT)
+
+
+def _round(node: Node, warm: Node, postgres: Postgres, seconds: float) -> dict[str, float]:
     with Watch() as watch:
-        size.rate(node, size.FEW, 1, *FEW)
-        few = size.rate(node, size.FEW, seconds / 2, *FEW)
         size.rate(node, ENTITIES, seconds / 2, *GENERATED)
         reads = size.status(node)["feeds"]["reads"]
         value = _rate_with_checkpoint(node, seconds)
         if size.status(node)["feeds"]["reads"] > reads:
             raise RuntimeError("the node has read its feed, although no client does")
-        node.await_rest()
-        postgres.run(64, max(1, round(seconds / 2)))
-        theirs = postgres.run(64, max(1, round(seconds)))["value"]
+        with _paused(node):
+            size.rate(warm, size.FEW, 1)
+            few = size.rate(warm, size.FEW, seconds / 2)
+            warm.await_rest()
+            postgres.run(64, max(1, round(seconds / 2)))
+            theirs = postgres.run(64, max(1, round(seconds)))["value"]
     return {"value": value, "few": few, "postgres": theirs, "others": watch.others}
 
 
@@ -90,5 +103,6 @@ def rounds(folder: str, build: str, count: int, seconds: float) -> list[dict[str
             size.new_node(data, build, "--memory", str(ENTITIES * ACCOUNT_BYTES // 10), "--passivate", "1h"))
         start_s = time.monotonic() - node.started
         _fill_memory(node)
-        size.fill(node, size.FEW, 1, *FEW)
-        return [{**_round(node, postgres, seconds), "start_s": start_s} for _ in range(count)]
+        warm = stack.enter_context(size.new_node(os.path.join(folder, "warm"), build, "--passivate", "1h"))
+        size.fill(warm, size.FEW, 1)
+        return [{**_round(node, warm, postgres, seconds), "start_s": start_s} for _ in range(count)]

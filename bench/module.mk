@@ -50,7 +50,7 @@ tools: $(B)/bench/account.so
 # BENCH_SECONDS=2 of a run  BENCH_WAIT=0  BENCH_LIMIT=14400  BENCH_THREADS=1  PEKKO_WARM=600: see bench/run.py
 bench:
 	$(Q)$(MAKE) --no-print-directory --silent V=release all typescript $(BENCHES:%=build/release/%) \
-	  build/release/bench/account.so
+	  build/release/bench/account.so build/release/tests/chaos/load
 	$(Q)$(PYTHON) bench/run.py
 
 # BENCH=rpc.many: a row or probe of the tables, as a flame graph in build/profile. Rows of nodes need few programs.

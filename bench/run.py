@@ -8,6 +8,7 @@ BENCH_WAIT=0 (seconds to wait before each run until others use less than a tenth
 BENCH_THREADS=1 shows what each thread spends on a command. PEKKO_WARM=600 (seconds of warming up, at most).
 SAGA_ORDERS=30000 (in each round of the rows `saga`).
 BENCH_BEFORE=a commit or a built tree: rows of nodes are measured on that build too, right after ours.
+BENCH_RESUME=1 keeps the measurements of the last run, and makes only those that it lacks.
 Only a run that has measured all rows at their usual size writes into docs/benchmarks.md and the README.
 """
 
@@ -41,6 +42,14 @@ class Runs:
 
     def __init__(self, folder):
         self.folder, self.results, self.problems, self.skipped = folder, {}, {}, 0
+
+    def resume(self) -> None:
+        with open(page.RESULTS, encoding="utf-8") as file:
+            last = json.load(file)
+        if last["partial"]:
+            sys.exit("BENCH_RESUME: the last run was not one of all rows at their usual size")
+        self.results = {probe: {int(number): result for number, result in rounds.items()}
+                        for probe, rounds in last["runs"].items()}
 
     def measure(self, probes, probe, number):
         with Watch() as watch:
@@ -204,6 +213,8 @@ def main():
     probes = Probes(before=other and other.build)
     order, runs, start = plan(rows), Runs(probes.folder), time.monotonic()
     try:
+        if os.environ.get("BENCH_RESUME"):
+            runs.resume()
         for number_of_round in range(1, ROUNDS + 1):
             note(f"round {number_of_round} of {ROUNDS}")
             probes.new_round()
@@ -213,10 +224,12 @@ def main():
                     runs.skipped += 1
                     if probe not in runs.results:
                         runs.problems.setdefault(probe, "no time left")
-                elif probe not in runs.problems:
+                elif probe not in runs.problems and number_of_round not in runs.results.get(probe, {}):
                     await_rest()
                     await_quiet()
                     runs.measure(probes, probe, number_of_round)
+                    if probe in runs.problems:
+                        note(f"  {probe:24} failed: {runs.problems[probe]}")
     except KeyboardInterrupt:
         runs.problems["run"] = "interrupted"
         note("interrupted: the table has what was measured so far")
