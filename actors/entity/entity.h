@@ -129,8 +129,6 @@ bool ac_snapshot_encode(struct ac_entity *entity);
 void ac_snapshot_at_passivation(struct ac_entity *entity);
 /* Returns the sequence number at which the next snapshot is due, or 0 if none is due for now. */
 uint64_t ac_snapshot_due_at(const struct ac_entity *entity);
-/* Makes the next snapshot wait until the events since the last one have doubled in size. */
-void ac_snapshot_postpone(struct ac_entity *entity);
 /* Keeps a copy of `state`, the entity's serialized current state, as the snapshot to store next. */
 void ac_snapshot_keep(struct ac_entity *entity, struct rt_bytes state, uint32_t version);
 /* Returns true if the state after the event `seq` is worth serializing for the shard's cache. */

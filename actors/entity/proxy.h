@@ -99,6 +99,7 @@ struct ac_proxy {
 	 * created this entity's state. */
 	uint32_t retirements;
 	uint64_t save_at; /* from which sequence number the last turn asked for a snapshot, or 0 */
+	uint64_t retry_save_at; /* no snapshot is asked for before this sequence number */
 	/* How many more turns ask the worker for a state for the shard's cache, and whether the
 	 * last turn did. */
 	uint8_t cache_turns;

@@ -406,8 +406,9 @@ static void result_take_state(struct ac_proxy *proxy, const struct fields *field
 				proxy->entity, fields->at[RESULT_SNAPSHOT].bytes, version);
 		}
 	} else if (proxy->begun && proxy->save_at != 0 && proxy->save_at <= proxy->seq) {
-		/* The worker has declined. Each attempt costs it a pass over the whole state. */
-		ac_snapshot_postpone(proxy->entity);
+		/* The worker has declined. Each attempt costs it a pass over the whole state, so
+		 * the wait doubles. */
+		proxy->retry_save_at = proxy->seq + proxy->entity->snapshots.events;
 	}
 	if (proxies->sample != NULL && proxy->seq > 0) {
 		proxies->sample(proxies->sample_arg, proxy, NULL);

@@ -72,6 +72,7 @@ void ac_standby_promote(struct ac_proxy *proxy)
 		/* Make a snapshot due, so that the replay is not needed again. */
 		entity->snapshots.events = (uint32_t)from->seq;
 		entity->snapshots.bytes = entity->snapshots.size;
+		proxy->retry_save_at = 0;
 	}
 	ac_standby_free(proxy);
 }

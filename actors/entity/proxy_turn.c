@@ -96,7 +96,9 @@ static void turn_give(struct ac_proxy *proxy, struct pr_buffer *text, uint64_t e
 	proxy->save_at = 0;
 	if (proxy->whole && proxy->entity != NULL &&
 		proxy->entity->aggregate->snapshot_version != 0) {
-		proxy->save_at = ac_snapshot_due_at(proxy->entity);
+		if (proxy->seq >= proxy->retry_save_at) {
+			proxy->save_at = ac_snapshot_due_at(proxy->entity);
+		}
 		pr_buffer_varint(text, TURN_SAVE_AT, proxy->save_at);
 		pr_buffer_varint(text, TURN_CACHE_AT, turn_cache_at(proxy));
 	}
@@ -336,6 +338,7 @@ static void history_tell(struct ac_proxy *proxy, uint64_t events, size_t bytes, 
 		entity->snapshots.size = (uint32_t)proxy->history->read.load.snapshot.state.size;
 		entity->snapshots.events = proxy->history->read.cached_events;
 		entity->snapshots.bytes = 0;
+		proxy->retry_save_at = 0;
 	}
 	entity->snapshots.events += (uint32_t)events;
 	entity->snapshots.bytes += bytes;

@@ -138,12 +138,6 @@ uint64_t ac_snapshot_due_at(const struct ac_entity *entity)
 	return entity->seq - snapshots->events + entity->shard->host->snapshot_every;
 }
 
-void ac_snapshot_postpone(struct ac_entity *entity)
-{
-	const uint64_t bytes = 2 * entity->snapshots.bytes;
-	entity->snapshots.size = bytes < UINT32_MAX ? (uint32_t)bytes : UINT32_MAX;
-}
-
 void ac_snapshot_if_due(struct ac_entity *entity)
 {
 	uint64_t due_at = ac_snapshot_due_at(entity);

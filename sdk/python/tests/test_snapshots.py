@@ -11,6 +11,7 @@ from troupe import _snapshots as snapshots
 from troupe import _wire as wire
 from troupe._model import model_of
 from troupe._turns import Context, States, _exact_snapshot
+from troupe.testing import given
 
 
 @dataclass(eq=False)
@@ -60,6 +61,15 @@ class Exactness(unittest.TestCase):
             with self.subTest(value), self.assertLogs("troupe", "ERROR") as logs:
                 self.assertEqual(taken(**{name: value}), b"")
                 self.assertIn(f"the field {name} would", logs.output[-1])
+
+    def test_the_kit_warns_of_a_change_that_equality_ignores(self) -> None:
+        class Diary(Drawer):
+            def evolve(self, event: Voucher) -> None:
+                self.due = datetime(2026, 3, 1, tzinfo=ZoneInfo("Europe/Berlin"))
+
+        with self.assertLogs("troupe", "WARNING") as logs:
+            given(Diary, Voucher(1), Voucher(2))
+        self.assertIn("the field due would", logs.output[-1])
 
     def test_what_the_types_leave_open_costs_no_snapshot(self) -> None:
         self.assertTrue(taken(sizes={16, 8}, rate=0, due=datetime(2026, 3, 1, tzinfo=ZoneInfo("UTC"))))

@@ -25,6 +25,10 @@ def report(slip: str, error: type[Exception] | None = None) -> None:
     """In strict mode it raises `error`, or else fails a test."""
     if is_strict and (error or _failing.get()):
         raise (error or AssertionError)(slip)
+    warn_once(slip)
+
+
+def warn_once(slip: str) -> None:
     if slip not in _reported and len(_reported) < _REPORTED_MAX:
         _reported.add(slip)
         log.warning("%s", slip)

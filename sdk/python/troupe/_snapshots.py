@@ -10,7 +10,6 @@ import json
 from collections import deque
 from collections.abc import Callable
 from datetime import datetime, time
-from decimal import Decimal
 from itertools import repeat
 from typing import Any
 
@@ -33,7 +32,7 @@ def is_same(a: Any, b: Any, exact: bool = True) -> bool:
     if a is b:
         return True
     if (kind := type(a)) is not type(b):
-        return not exact and kind is int and isinstance(b, (float, Decimal)) and bool(a == b)
+        return not exact and kind is int and type(b) is float and bool(a == b)
     if kind is int or kind is str:
         return bool(a == b)
     if isinstance(a, _SEQUENCES):
@@ -60,6 +59,11 @@ def changed_field(a: object, b: object, exact: bool) -> str | None:
         if not is_same(value, others[name] if name in others else getattr(b, name, others), exact):
             return name
     return None
+
+
+def describe_change(field: str) -> str:
+    return (f"the field {field} would come back changed, so each load replays the events; look for a value of "
+            "another type than declared, a tuple in a Sequence, a named time zone, or a __post_init__ that sets it")
 
 
 def describe_shared(state: object) -> bytes:

@@ -279,8 +279,7 @@ def _checked_snapshot(model: Model, state: Aggregate, exact: bool) -> bytes:
         raise Invalid(f"the state has {len(saved)} bytes, and the limit is {_SNAPSHOT_MAX}")
     restored = snapshots.restore(saved, model.restore)
     if (name := snapshots.changed_field(state, restored, exact)) is not None:
-        raise Invalid(f"the field {name} would come back changed, so each load replays the events; look for a value "
-                      "of another type than declared, a named time zone, or a __post_init__ that sets a field")
+        raise Invalid(snapshots.describe_change(name))
     return blob(2, saved)
 
 

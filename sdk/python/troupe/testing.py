@@ -22,6 +22,7 @@ from typing import Any, Generic, NamedTuple, TypeVar
 from . import _metadata
 from . import _refusals as refusals
 from . import _slips as slips
+from . import _snapshots as snapshots
 from . import _wire as wire
 from ._aggregate import EPOCH, Aggregate, Command, Context, Id, Query, checked_id, epoch_ms
 from ._client import refusal_of, reply_to
@@ -385,6 +386,8 @@ class Scenario(Generic[A]):
             raise AssertionError(f"the state does not survive a snapshot: {error}") from None
         twin.context = copy.copy(self.state.context)
         _same(vars(twin), vars(self.state), "the state from a snapshot differs from the state from the events")
+        if field := snapshots.changed_field(self.state, twin, exact=False):
+            slips.warn_once(f"{self._model.name} gets no snapshot: {snapshots.describe_change(field)}")
         return twin
 
     def _apply(self, events: Iterable[object]) -> None:

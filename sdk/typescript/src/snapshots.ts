@@ -11,8 +11,12 @@ const SEPARATOR = "\n\0";
 
 const isObject = (value: unknown): value is Struct => typeof value === "object" && value !== null;
 
-const prototypeOf = (value: Struct, exact: boolean): unknown =>
-  Object.getPrototypeOf(value) ?? (exact ? null : Object.prototype);
+/** Goes by name, because Jest gives a program other built-in classes than those of Node.js. */
+function classOf(value: Struct, exact: boolean): string {
+  const prototype = Object.getPrototypeOf(value) as object | null;
+  if (!prototype) return exact ? "none" : "Object";
+  return Object.hasOwn(prototype, "constructor") ? prototype.constructor.name : "";
+}
 
 /**
  * Returns the path of a difference between two values, or undefined. Classes count. Without `exact`, it allows what the
@@ -20,8 +24,8 @@ const prototypeOf = (value: Struct, exact: boolean): unknown =>
  */
 export function difference(a: unknown, b: unknown, exact: boolean): string | undefined {
   if (!isObject(a) || !isObject(b)) return Object.is(a, b) || (!exact && a === b) ? undefined : "";
-  if (prototypeOf(a, exact) !== prototypeOf(b, exact)) return "";
-  if (a instanceof Date) return Number(a) === Number(b) ? undefined : "";
+  if (classOf(a, exact) !== classOf(b, exact)) return "";
+  if (classOf(a, exact) === "Date") return Number(a) === Number(b) ? undefined : "";
   const [keys, others] = [Object.keys(a), Object.keys(b)];
   const hasSameKeys = keys.length === others.length && keys.every((key, i) => key === others[i]);
   if (exact && !hasSameKeys) return "";
@@ -31,6 +35,10 @@ export function difference(a: unknown, b: unknown, exact: boolean): string | und
   }
   return undefined;
 }
+
+export const describeChange = (path: string): string =>
+  `state${path} would come back changed, so each load replays the events; ` +
+  "look for an instance of a class, or a cleared field that has a default";
 
 /** Returns what follows the state's JSON in its snapshot. */
 export function describeShared(state: unknown): string {

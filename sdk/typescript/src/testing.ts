@@ -17,7 +17,8 @@ import type { Projection } from "./projection.js";
 import { parseRefusal, printRefusal } from "./refusals.js";
 import type { Entity, Plans, Rules } from "./rules.js";
 import { t } from "./schema.js";
-import { checkOptions, doubt, inTest } from "./slips.js";
+import { checkOptions, doubt, inTest, slip } from "./slips.js";
+import { describeChange, difference } from "./snapshots.js";
 import { type Requested, requested } from "./testing-effects.js";
 import type { ScenarioPart, Stamp } from "./testing-together.js";
 import { type Duration, type Timer, isDate, millisecondsOf } from "./timers.js";
@@ -142,6 +143,8 @@ function replay(rules: Rules, id: string, history: readonly Stored[], from: Snap
     }
     same(twin.state, entity.state, `after ${name} the state from a snapshot differs from the state from the events`);
   }
+  const path = difference(entity.state, twin.state, false);
+  if (path !== undefined) slip(`${rules.name} gets no snapshot: ${describeChange(path)}`);
   return entity;
 }
 

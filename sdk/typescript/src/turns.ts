@@ -4,7 +4,7 @@ import { DELETED } from "./events.js";
 import { type Repeats, textOf, traceOf } from "./log.js";
 import { Reader, Writer } from "./protobuf.js";
 import type { Ask, Plans, Rules } from "./rules.js";
-import { describeShared, difference, restore } from "./snapshots.js";
+import { describeChange, describeShared, difference, restore } from "./snapshots.js";
 import { type Budget, Kept } from "./states.js";
 import { writeTimer } from "./timers.js";
 import { uuidOf } from "./uuid.js";
@@ -166,10 +166,7 @@ function checkedSnapshot({ rules, state }: Kept, exact: boolean): string {
   const restored = restore(saved, (text) => rules.state.parse(text));
   const path = difference(state, restored, exact);
   if (path === undefined) return saved;
-  throw new TypeError(
-    `state${path} would come back changed, so each load replays the events; ` +
-      "look for an instance of a class, or a cleared field that has a default",
-  );
+  throw new TypeError(describeChange(path));
 }
 
 /** A snapshot for the node's cache, or none unless it restores the very same state. */
