@@ -21,8 +21,8 @@
 
 #define TR_BLAMES_MAX    2048u
 #define TR_PROCESSES_MAX 256u
-#define TR_STEP_MS       1000u  /* the longest wait of the loop that runs the aggregates */
-#define TR_DRAIN_MS      20000u /* how long a stopping worker may wait for entities to move */
+#define TR_STEP_MS       1000u   /* the longest wait of the loop that runs the aggregates */
+#define TR_DRAIN_MS      300000u /* how long a stopping worker may wait for entities to move */
 
 /* The state that outlives a child. It is in memory shared between the parent and its children. */
 struct tr_shared {

@@ -12,7 +12,7 @@ import { Code, EMPTY, Kind } from "./wire.js";
 const SILENCE_MS = 5000;
 const BYE_MS = 1000;
 const STAY_MS = 500;
-const DRAIN_MS = 20_000;
+const DRAIN_MS = 300_000;
 const PIECE_BYTES = 512 << 10;
 const UNKNOWN_FIELD = /\b(?:Hello|Type|EventType|Field) has no such field$/;
 
