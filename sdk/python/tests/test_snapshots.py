@@ -39,6 +39,22 @@ class Drawer(Aggregate):
         self.voucher = event
 
 
+@dataclass
+class Planned:
+    pass
+
+
+class Diary(Aggregate):
+    due: Optional[datetime] = None
+
+    @command
+    def plan(self) -> Planned:
+        return Planned()
+
+    def evolve(self, event: Planned) -> None:
+        self.due = datetime(2026, 3, 1, tzinfo=ZoneInfo("Europe/Berlin"))
+
+
 def offered(**fields: Any) -> bytes:
     model, state = model_of(Drawer), Drawer()
     vars(state).update(fields)
@@ -63,12 +79,8 @@ class Exactness(unittest.TestCase):
                 self.assertIn(f"the field {name} would", logs.output[-1])
 
     def test_the_kit_warns_of_a_change_that_equality_ignores(self) -> None:
-        class Diary(Drawer):
-            def evolve(self, event: Voucher) -> None:
-                self.due = datetime(2026, 3, 1, tzinfo=ZoneInfo("Europe/Berlin"))
-
         with self.assertLogs("troupe", "WARNING") as logs:
-            given(Diary, Voucher(1), Voucher(2))
+            given(Diary, Planned())
         self.assertIn("the field due would", logs.output[-1])
 
     def test_what_the_types_leave_open_costs_no_snapshot(self) -> None:
