@@ -83,6 +83,11 @@ class Exactness(unittest.TestCase):
             given(Diary, Planned())
         self.assertIn("the field due would", logs.output[-1])
 
+    def test_an_attribute_that_only_the_restored_object_has_is_a_change(self) -> None:
+        restored = Voucher(5)
+        vars(restored)["is_large"] = True
+        self.assertEqual(snapshots.changed_field(Voucher(5), restored, exact=False), "is_large")
+
     def test_what_the_types_leave_open_costs_no_snapshot(self) -> None:
         self.assertTrue(taken(sizes={16, 8}, rate=0, due=datetime(2026, 3, 1, tzinfo=ZoneInfo("UTC"))))
 

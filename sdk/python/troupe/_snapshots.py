@@ -17,6 +17,7 @@ from . import _pydantic as pydantic
 from ._guard import LEAVES, fields_of, is_mutable
 
 _SEPARATOR = b"\n\0"
+_ABSENT = object()
 _SEQUENCES = list, tuple, deque
 
 
@@ -55,8 +56,10 @@ def is_same(a: Any, b: Any, exact: bool = True) -> bool:
 def changed_field(a: object, b: object, exact: bool) -> str | None:
     """Returns the name of a field that differs between two objects, or None."""
     fields, others = fields_of(a), fields_of(b)
-    for name, value in fields.items():
-        if not is_same(value, others[name] if name in others else getattr(b, name, others), exact):
+    for name in {**fields, **others}:
+        # A cached property may have been computed on only one of them.
+        if not is_same(fields[name] if name in fields else getattr(a, name, _ABSENT),
+                       others[name] if name in others else getattr(b, name, _ABSENT), exact):
             return name
     return None
 
