@@ -46,7 +46,7 @@ space := $() $()
 hash  := \#
 
 # Each release raises the minor version; tests/lint/versions.py lists the other places that name it.
-VERSION := 0.20.0
+VERSION := 0.21.0
 PREFIX ?= /usr/local
 DESTDIR ?=
 # For tests and benchmarks the system's goes before a version manager's, which is seldom built as fast.
@@ -71,7 +71,7 @@ GEN      := $(B)/gen
 # pkg-config says where the libraries are. Each is asked for alone, because some distributions have no .pc
 # file for some of them. nng and http-parser have none at all, and are looked for beside the others.
 PKG_CONFIG ?= pkg-config
-PACKAGES := libprotobuf-c rocksdb libuv jansson sqlite3 libpq openssl zlib libzstd liblz4 libcurl
+PACKAGES := libprotobuf-c rocksdb libuv jansson sqlite3 libpq openssl zlib libzstd liblz4 libcurl expat
 FOUND    := $(sort $(shell ask() { $(PKG_CONFIG) --cflags-only-I --libs-only-L "$$@" 2>/dev/null; }; \
             ask $(PACKAGES) || for package in $(PACKAGES); do ask $$package; done))
 INCLUDES := -I. -Iproto/include -I$(GEN) $(patsubst -I%,-isystem %,$(filter -I%,$(FOUND)))
@@ -82,7 +82,8 @@ WARN     := -Wall -Wextra -Wshadow -Wconversion -Wstrict-prototypes \
 # Lines are all that a sanitizer's report needs, and a fifth of the compiler's time less. .ci/run sets LINES_ONLY.
 DEBUGGER := $(if $(filter asan tsan ubsan cov,$(V))$(LINES_ONLY),-g1,-g) -fno-omit-frame-pointer
 LIBS     := $(filter -L%,$(FOUND)) \
-            -lprotobuf-c -lrocksdb -luv -lnng -ljansson -lsqlite3 -lpq -lssl -lcrypto -lz -lzstd -llz4 -ldl -lpthread -lm
+            -lprotobuf-c -lrocksdb -luv -lnng -ljansson -lsqlite3 -lpq -lssl -lcrypto -lz -lzstd -llz4 \
+            -lcurl -lexpat -ldl -lpthread -lm
 
 CC_debug      := gcc
 CC_release    := gcc

@@ -2,7 +2,7 @@
 # from here but tests, which are linked with it like with any module.
 cmd_SRCS := $(filter-out %/main.c cmd/commit.c $(examples_SRCS),$(call sources_in,cmd sdk/c))
 cmd_PROTOS := sdk/c/queue/queue.proto
-cmd_LIBS := -lunistring -lcurl -lhttp_parser -lz
+cmd_LIBS := -lunistring -lhttp_parser -lz
 
 PROGRAMS += cmd/trouped/trouped
 cmd/trouped/trouped_SRCS := cmd/trouped/main.c cmd/commit.c

@@ -57,7 +57,7 @@ spec:
           labelSelector: {matchLabels: {app: troupe}}
       containers:
         - name: troupe
-          image: registry.example.com/troupe:0.20.0
+          image: registry.example.com/troupe:0.21.0
           env:
             - {name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
             - {name: NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
