@@ -6,17 +6,36 @@
 #include "actors/access/access.pb-c.h"
 
 struct backups {
-	uint64_t last_ms;
+	uint64_t last_ms, max_age_ms;
+	bool maintenance_fails;
 };
+
+static bool backups_restore(void *state, const ProtobufCMessage *message)
+{
+	const Troupe__Access__Backup *backup = (const void *)message;
+	*(struct backups *)state =
+		(struct backups){backup->time_ms, backup->max_age_ms, backup->maintenance_fails};
+	return true;
+}
+
+static Troupe__Access__Backup backups_message(const struct backups *backups)
+{
+	Troupe__Access__Backup backup = TROUPE__ACCESS__BACKUP__INIT;
+	backup.time_ms = backups->last_ms;
+	backup.max_age_ms = backups->max_age_ms;
+	backup.maintenance_fails = backups->maintenance_fails;
+	return backup;
+}
 
 static bool backups_decide(
 	const void *state, const struct troupe_command *command, struct troupe_out *out)
 {
-	Troupe__Access__Backup backup = TROUPE__ACCESS__BACKUP__INIT;
-	const uint64_t time_ms =
-		command->message->descriptor == &troupe__access__nothing__descriptor
-			? ((const struct backups *)state)->last_ms
-			: ((const Troupe__Access__Backup *)(const void *)command->message)->time_ms;
+	struct backups next = *(const struct backups *)state;
+	if (command->message->descriptor != &troupe__access__nothing__descriptor) {
+		(void)backups_restore(&next, command->message);
+	}
+	Troupe__Access__Backup backup = backups_message(&next);
+	const uint64_t time_ms = next.last_ms;
 	if (strcmp(command->entity_id, AC_BACKUPS_ID) != 0) {
 		return troupe_refuse(
 			out, "backups are recorded in " AC_BACKUPS_TYPE "/" AC_BACKUPS_ID);
@@ -30,13 +49,6 @@ static bool backups_decide(
 	return true;
 }
 
-static bool backups_restore(void *state, const ProtobufCMessage *message)
-{
-	((struct backups *)state)->last_ms =
-		((const Troupe__Access__Backup *)(const void *)message)->time_ms;
-	return true;
-}
-
 /* Keeps the last reported time, not the greatest, so that a wrong clock does no lasting harm. */
 static bool backups_evolve(void *state, const struct troupe_event *event)
 {
@@ -45,8 +57,7 @@ static bool backups_evolve(void *state, const struct troupe_event *event)
 
 static void backups_save(const void *state, struct troupe_out *out)
 {
-	Troupe__Access__Backup backup = TROUPE__ACCESS__BACKUP__INIT;
-	backup.time_ms = ((const struct backups *)state)->last_ms;
+	const Troupe__Access__Backup backup = backups_message(state);
 	troupe_reply(out, &backup.base);
 }
 

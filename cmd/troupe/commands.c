@@ -514,17 +514,18 @@ const struct tr_command tr_commands[] = {
 		"loaded.\n",
 		"troupe load ssim summer.ssim.gz --assign rotations.csv --airports airports.csv\n",
 		1, 1, TR_FLAG_CLIENT | TR_FLAG_LOAD | TR_FLAG_JSON, tr_load_ssim},
-	{"backup", "DIR|FILE", "take an incremental backup of a running cluster",
+	{"backup", "BACKUP", "take an incremental backup of a running cluster",
 		"Adds the records that are new since the last backup at that path. A new path\n"
 		"becomes a file if it has an extension, and a directory otherwise. The backup is\n"
 		"throttled while the node is busy.\n"
-		"The path must be local: copy it to an object store with rclone. A set is\n"
+		"s3://BUCKET/PREFIX needs AWS's environment variables or a profile. A set is\n"
 		"a full backup and the incremental ones after it. See also backup list, backup\n"
 		"verify, backup expired and restore.\n",
 		"troupe backup /backup/shop\n"
-		"troupe backup /backup/shop --keep 35d --keys /etc/troupe/backup-keys\n",
+		"troupe backup /backup/shop --keep 35d --keys /etc/troupe/backup-keys\n"
+		"troupe backup s3://acme/shop --follow --keep 35d --master-key backup.key\n",
 		1, 1, TR_FLAG_CLIENT | TR_FLAG_BACKUP | TR_FLAG_JSON, tr_backup},
-	{"backup list", "BACKUP", "list the backups in a directory or file",
+	{"backup list", "BACKUP", "list the backups in a directory, file or bucket",
 		"Prints one line per backup: its number, its time, and what it added.\n",
 		"troupe backup list /backup/shop\n", 1, 1, TR_FLAG_JSON | TR_FLAG_WATCH,
 		tr_backup_list},

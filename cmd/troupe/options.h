@@ -157,8 +157,8 @@ struct tr_options {
 		bool loopback;
 	} token;
 	struct {
-		const char *at, *only, *as, *keep, *keys;
-		uint64_t number;
+		const char *at, *only, *as, *keep, *keys, *master_key;
+		uint64_t number, interval_ms;
 		bool no_throttle, moved, full, undo_erasures;
 	} backup;
 	struct {

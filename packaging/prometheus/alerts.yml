@@ -273,3 +273,11 @@ groups:
         annotations:
           summary: "The catalog of {{ $labels.job }} is near a limit, at which new releases of workers are refused."
           runbook: docs/operate.md#troupecatalogfilling
+      - alert: TroupeBackupStalled
+        expr: max by (job) (troupe_trouble{kind="backup_stalled"}) == 1
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The continuous backup of {{ $labels.job }} has stalled."
+          runbook: docs/operate.md#troupebackupstalled

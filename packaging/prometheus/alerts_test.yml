@@ -419,6 +419,21 @@ tests:
               summary: "The catalog of troupe is near a limit, at which new releases of workers are refused."
               runbook: docs/operate.md#troupecatalogfilling
 
+  - name: the continuous backup stalls
+    interval: 1m
+    input_series:
+      - series: troupe_trouble{job="troupe",instance="a",kind="backup_stalled"}
+        values: 0x5 1x20
+    alert_rule_test:
+      - {alertname: TroupeBackupStalled, eval_time: 7m}
+      - alertname: TroupeBackupStalled
+        eval_time: 9m
+        exp_alerts:
+          - exp_labels: {job: troupe, severity: warning}
+            exp_annotations:
+              summary: "The continuous backup of troupe has stalled."
+              runbook: docs/operate.md#troupebackupstalled
+
   - name: entities stay locked
     interval: 1m
     input_series:

@@ -7,9 +7,11 @@
 #include "runtime/base/assert.h"
 #include "runtime/base/hash.h"
 
-/* Format 2 adds multiple backup sets and encryption. A part that uses neither is written as format
- * 1, so that older releases can still read it. */
-#define FORMAT_MAX       2u
+/* Format 2 adds multiple backup sets and encryption, and format 3 struct ps_backup_traits. A part
+ * has the lowest format that suffices, so that older releases can still read it. */
+#define FORMAT_MAX       3u
+#define FLAG_FULL_COPY   1u
+#define FLAG_MASTER      2u
 #define GENERATION_BYTES 12u
 #define LOGS_MAX         1025u
 #define END_BYTES        32u
@@ -33,7 +35,11 @@ void ps_part_head_encode(struct ps_part_head *head, uint8_t out[PS_PART_HEAD])
 {
 	memset(out, 0, PS_PART_HEAD);
 	memcpy(out, magic, sizeof(magic));
-	const uint32_t format = head->generation.first == 1 && head->key.set == 0 ? 1 : 2;
+	const struct ps_backup_traits *traits = &head->traits;
+	const bool substitutes = ps_part_is_substitute(traits);
+	const uint32_t format = substitutes || traits->has_master || traits->follower != 0 ? 3
+				: head->generation.first == 1 && head->key.set == 0        ? 1
+											   : 2;
 	uint8_t *at = rt_put_le(out + sizeof(magic), format, 4);
 	at = rt_put_le(at, head->number, 4);
 	at = rt_put_le(at, head->log_count, 4);
@@ -46,10 +52,38 @@ void ps_part_head_encode(struct ps_part_head *head, uint8_t out[PS_PART_HEAD])
 	at = rt_put_le(at, head->generation.time_ms, 8);
 	if (format > 1) {
 		at = rt_put_le(rt_put_le(at, head->generation.first, 4), head->earlier_count, 4);
-		rt_put_le(rt_put_le(at, head->key.set, 8), head->key.fingerprint, 8);
+		at = rt_put_le(rt_put_le(at, head->key.set, 8), head->key.fingerprint, 8);
 	}
-	head->crc = ps_part_crc(rt_bytes_of(out, CRC_AT));
-	rt_put_le(out + CRC_AT, head->crc, 4);
+	if (format > 2) {
+		at = rt_put_le(at,
+			(traits->is_full_copy ? FLAG_FULL_COPY : 0) |
+				(traits->has_master ? FLAG_MASTER : 0),
+			4);
+		at = rt_put_le(
+			rt_put_le(at, traits->merged_from, 4), substitutes ? head->crc : 0, 4);
+		at = rt_put_le(at, traits->follower, 8);
+		rt_bytes_put(at, rt_bytes_of(traits->wrapped, sizeof(traits->wrapped)));
+	}
+	const uint32_t crc = ps_part_crc(rt_bytes_of(out, CRC_AT));
+	rt_put_le(out + CRC_AT, crc, 4);
+	head->crc = substitutes ? head->crc : crc;
+}
+
+/* Decodes the fields of format 3. Returns false if they contradict the others. */
+static bool layout_take_traits(const uint8_t *at, struct ps_part_head *head)
+{
+	struct ps_backup_traits *traits = &head->traits;
+	const uint64_t flags = layout_take(&at, 4);
+	traits->is_full_copy = (flags & FLAG_FULL_COPY) != 0;
+	traits->has_master = (flags & FLAG_MASTER) != 0;
+	traits->merged_from = (uint32_t)layout_take(&at, 4);
+	const uint32_t original_crc = (uint32_t)layout_take(&at, 4);
+	head->crc = ps_part_is_substitute(traits) ? original_crc : head->crc;
+	traits->follower = layout_take(&at, 8);
+	memcpy(traits->wrapped, at, sizeof(traits->wrapped));
+	return flags <= (FLAG_FULL_COPY | FLAG_MASTER) &&
+	       (!traits->has_master || head->key.set != 0) &&
+	       (!traits->is_full_copy || head->generation.first == head->number);
 }
 
 /* Returns true if `bytes` begin with a backup's magic number. Tolerates two wrong bytes, so that a
@@ -99,6 +133,7 @@ rt_err ps_part_head_decode(
 	}
 	bool fits = out->size == 0 || (out->size % PS_PART_HEAD == 0 &&
 					      out->size >= PS_PART_HEAD + ps_part_table_size(out));
+	fits = fits && (format < 3 || layout_take_traits(at, out));
 	return fits && out->log_count >= 2 && out->log_count <= LOGS_MAX &&
 			       out->generation.first >= 1 && out->generation.first <= out->number &&
 			       strspn(out->cluster, "0123456789abcdef") == strlen(out->cluster)

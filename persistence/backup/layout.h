@@ -14,6 +14,7 @@
 
 #include "persistence/backup/backup.h"
 #include "persistence/backup/cipher.h"
+#include "persistence/backup/names.h"
 
 #define PS_PART_HEAD       512u
 #define PS_PART_RECORD     1u                   /* field number of the records in a block */
@@ -30,19 +31,27 @@ struct ps_part_head {
 	struct ps_backup_generation generation;
 	uint32_t earlier_count;
 	struct ps_backup_key_id key;
-	uint32_t crc; /* checksum of the encoded header */
+	struct ps_backup_traits traits;
+	uint32_t crc; /* as in struct ps_backup_part */
 };
 
 struct ps_backup_files {
-	int lock; /* descriptor of the lock, or -1 */
-	int fd;   /* descriptor of the part being read or written, or -1 */
-	uint32_t part;
-	uint8_t *packed, *plain; /* buffers for one block, compressed and not */
+	struct ps_storage *storage;
+	struct ps_listing listing; /* a directory's files, when they were last listed */
+	uint32_t most;             /* the number that ps_backup_open was given */
+	uint32_t before_crc;       /* for the header of the part being written */
+	uint8_t *packed, *plain;   /* buffers for one block, compressed and not */
 	ZSTD_CCtx *packer;
 	ZSTD_DCtx *unpacker;
-	struct ps_cipher *cipher;   /* has the current backup set's key; NULL without a key */
+	struct ps_cipher
+		*cipher; /* has the key of the set, or of the part being written; may be NULL */
 	struct ps_backup_part next; /* the part being written; its path is NULL if there is none */
 };
+
+static inline bool ps_part_is_substitute(const struct ps_backup_traits *traits)
+{
+	return traits->merged_from != 0 || traits->is_full_copy;
+}
 
 uint32_t ps_part_crc(struct rt_bytes bytes);
 void ps_part_head_encode(struct ps_part_head *head, uint8_t out[PS_PART_HEAD]);
@@ -66,14 +75,20 @@ struct rt_bytes ps_part_block_place(const struct ps_backup_part *part,
 	const struct ps_backup_block *block, uint8_t out[PS_PART_PLACE_BYTES]);
 
 /* ---- open.c ---- */
-struct ps_backup *ps_backup_new(const char *path, bool is_dir);
+RT_NODISCARD rt_err ps_backup_new(
+	const char *path, bool is_dir, struct ps_backup **out, struct rt_errinfo *info);
 /* Reads the block tables of one backup set's parts, up to number `most`, as ps_backup_open
  * describes. Reads only the last of them if backup->newest_only is set. Succeeds with no parts if
  * the backup is empty. */
 RT_NODISCARD rt_err ps_backup_load(
 	struct ps_backup *backup, uint32_t most, struct rt_errinfo *info);
-/* Returns an empty part with this number, whose logs end where those of the last part do. */
-struct ps_backup_part ps_backup_new_part(const struct ps_backup *backup, uint32_t number);
+/* Replaces the loaded parts by part `before` and those that follow it up to `last`. The records of
+ * `before` cannot be read. Uses the last listing. */
+RT_NODISCARD rt_err ps_backup_load_range(
+	struct ps_backup *backup, uint32_t before, uint32_t last, struct rt_errinfo *info);
+/* Returns an empty part for this file, whose logs end where those of the last part do. */
+struct ps_backup_part ps_backup_new_part(
+	const struct ps_backup *backup, const struct ps_listed *file);
 void ps_backup_part_done(struct ps_backup_part *part);
 void ps_backup_drop_parts(struct ps_backup *backup);
 /* ---- keys.c ---- */
@@ -81,7 +96,14 @@ void ps_backup_drop_parts(struct ps_backup *backup);
  * part->key. The key is durable on return. A key left by an interrupted backup is reused. */
 RT_NODISCARD rt_err ps_keys_create(const char *keys, struct ps_backup_part *part,
 	struct ps_cipher **out, struct rt_errinfo *info);
+/* Creates a key for this part alone, and stores it in the part, encrypted with the first master key. */
+RT_NODISCARD rt_err ps_keys_wrap(const struct ps_backup *backup, struct ps_backup_part *part,
+	struct ps_cipher **out, struct rt_errinfo *info);
+/* Returns a cipher with the key that the part stores, or NULL if that key was altered. */
+struct ps_cipher *ps_keys_unwrap(const struct ps_backup *backup, const struct ps_backup_part *part);
 /* ---- write.c ---- */
+/* Starts a merged file that substitutes for all loaded parts but the first. */
+RT_NODISCARD rt_err ps_backup_begin_merged(struct ps_backup *backup, struct rt_errinfo *info);
 void ps_backup_give_up(struct ps_backup *backup);
 
 #endif

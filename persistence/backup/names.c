@@ -1,104 +1,130 @@
-/* names.c - the names of a backup's files and keys, and scans of directories for them. */
+/* names.c - the names of a backup's files and keys, and the list of a directory's files. */
 #include "persistence/backup/names.h"
 
-#include <dirent.h>
-#include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
-#include <unistd.h>
 
 #include "persistence/backup/layout.h"
-#include "persistence/files.h"
+#include "runtime/base/array.h"
 #include "runtime/base/text.h"
 
-#define KEY_PREFIX "%016" PRIx64 "-"
-#define KEY_ENDING ".key"
+#define KEY_NAME   "%016" PRIx64 "-%06u.key"
+#define NAME_CHARS 40u
 
-/* A name is the prefix, a number of at least six digits, and the ending. */
-struct name_pattern {
-	char prefix[24];
-	const char *ending;
-};
-
-static const struct name_pattern part_pattern = {.ending = PS_PART_ENDING};
-
-char *ps_names_part_path(const char *dir, uint32_t number)
+static const char *names_format(const struct ps_listed *file, char out[NAME_CHARS])
 {
-	return rt_text_format("%s/%06u" PS_PART_ENDING, dir, number);
+	if (file->from < file->number) {
+		snprintf(out, NAME_CHARS, "%06u-%06u" PS_PART_ENDING, file->from, file->number);
+	} else {
+		snprintf(out, NAME_CHARS, "%06u%s" PS_PART_ENDING, file->number,
+			file->is_full_copy ? "-full" : "");
+	}
+	return out;
+}
+
+char *ps_names_part_path(const char *dir, const struct ps_listed *file)
+{
+	char name[NAME_CHARS];
+	return rt_text_format("%s/%s", dir, names_format(file, name));
 }
 
 char *ps_names_key_path(const char *keys, uint64_t set, uint32_t generation)
 {
-	return rt_text_format("%s/" KEY_PREFIX "%06u" KEY_ENDING, keys, set, generation);
+	return rt_text_format("%s/" KEY_NAME, keys, set, generation);
 }
 
-/* Returns the number in a file name, or 0 unless the name is exactly the pattern's prefix, the
- * number padded to six digits, and the pattern's ending. */
-static uint32_t names_match(const struct name_pattern *pattern, const char *name)
+uint32_t ps_names_key_number(const char *name, uint64_t set)
 {
-	const size_t prefix_size = strlen(pattern->prefix);
-	if (strncmp(name, pattern->prefix, prefix_size) != 0) {
-		return 0;
-	}
-	const uint32_t number = (uint32_t)strtoull(name + prefix_size, NULL, 10);
-	char written[32];
-	snprintf(written, sizeof(written), "%06u%s", number, pattern->ending);
-	return strcmp(name + prefix_size, written) == 0 ? number : 0;
+	char written[NAME_CHARS];
+	const char *dash = strchr(name, '-');
+	const uint32_t number = dash != NULL ? (uint32_t)strtoull(dash + 1, NULL, 10) : 0;
+	snprintf(written, sizeof(written), KEY_NAME, set, number);
+	return strcmp(name, written) == 0 ? number : 0;
+}
+
+/* Returns false unless the name is exactly one that names_format writes. */
+static bool names_parse(const char *name, struct ps_listed *out)
+{
+	char written[NAME_CHARS], *end = NULL;
+	out->from = (uint32_t)strtoull(name, &end, 10);
+	out->is_full_copy = strncmp(end, "-f", 2) == 0;
+	out->number = *end == '-' && !out->is_full_copy ? (uint32_t)strtoull(end + 1, NULL, 10)
+							: out->from;
+	return out->from > 0 && out->number < UINT32_MAX &&
+	       strcmp(name, names_format(out, written)) == 0;
 }
 
 uint32_t ps_backup_number_of(const char *name)
 {
-	return names_match(&part_pattern, name);
+	struct ps_listed file;
+	return names_parse(name, &file) ? file.number : 0;
 }
 
-bool ps_backup_has_files(const struct ps_backup *backup, uint32_t first, uint32_t last)
+void ps_listing_add(void *arg, const char *name, uint64_t bytes)
 {
-	bool found = false;
-	for (uint64_t number = first; !found && number <= last; number++) {
-		char *path = ps_names_part_path(backup->path, (uint32_t)number);
-		found = ps_exists(path);
-		free(path);
+	struct ps_listing *listing = arg;
+	struct ps_listed file = {.bytes = bytes};
+	if (names_parse(name, &file)) {
+		RT_ARRAY_GROW(listing->files, listing->cap, listing->count + 1);
+		listing->files[listing->count++] = file;
+	}
+}
+
+static int names_compare(const void *left, const void *right)
+{
+	const struct ps_listed *a = left, *b = right;
+	return a->from != b->from       ? (a->from < b->from ? -1 : 1)
+	       : a->number != b->number ? (a->number > b->number ? -1 : 1)
+					: (int)a->is_full_copy - (int)b->is_full_copy;
+}
+
+void ps_listing_finish(struct ps_listing *listing)
+{
+	const struct ps_listed *merged = NULL;
+	listing->highest = 0;
+	if (listing->count > 0) {
+		qsort(listing->files, listing->count, sizeof(*listing->files), names_compare);
+	}
+	for (uint32_t i = 0; i < listing->count; i++) {
+		struct ps_listed *file = &listing->files[i];
+		/* A file must not cover itself, even if a directory's scan has returned it twice. */
+		file->covered = merged != NULL && file->number <= merged->number &&
+				names_compare(file, merged) != 0;
+		merged = !file->covered && file->from < file->number ? file : merged;
+		listing->highest =
+			file->number > listing->highest ? file->number : listing->highest;
+	}
+}
+
+const struct ps_listed *ps_listing_find(
+	const struct ps_listing *listing, uint32_t number, bool full)
+{
+	const struct ps_listed *found = NULL;
+	uint32_t end = 0;
+	for (uint32_t high = listing->count; end < high;) {
+		const uint32_t middle = end + (high - end) / 2;
+		if (listing->files[middle].from <= number) {
+			end = middle + 1;
+		} else {
+			high = middle;
+		}
+	}
+	while (end > 0 &&
+		(listing->files[end - 1].covered || listing->files[end - 1].number >= number)) {
+		const struct ps_listed *file = &listing->files[--end];
+		if (!file->covered && (found == NULL || file->is_full_copy == full)) {
+			found = file;
+		}
 	}
 	return found;
 }
 
-static rt_err names_scan(const char *dir, const struct name_pattern *pattern, uint32_t below,
-	bool remove, struct ps_names_scan *out, struct rt_errinfo *info)
+bool ps_backup_has_files(const struct ps_backup *backup, uint32_t first, uint32_t last)
 {
-	DIR *entries = opendir(dir);
-	if (entries == NULL) {
-		return ps_file_failed(info, "open", dir, -errno);
+	const struct ps_listing *listing = &backup->files->listing;
+	bool found = false;
+	for (uint32_t i = 0; !found && i < listing->count; i++) {
+		found = listing->files[i].number >= first && listing->files[i].from <= last;
 	}
-	rt_err err = RT_OK;
-	/* NOLINTNEXTLINE(concurrency-mt-unsafe): nobody else has this DIR. */
-	for (const struct dirent *entry; err == RT_OK && (entry = readdir(entries)) != NULL;) {
-		const uint32_t number = names_match(pattern, entry->d_name);
-		if (number == 0 || number >= below) {
-			continue;
-		}
-		char *path = ps_path(dir, entry->d_name);
-		out->files++;
-		out->highest = number > out->highest ? number : out->highest;
-		out->bytes += below < UINT32_MAX ? ps_file_size(path, "") : 0;
-		if (remove && unlink(path) != 0 && errno != ENOENT) {
-			err = ps_file_failed(info, "remove", path, -errno);
-		}
-		free(path);
-	}
-	(void)closedir(entries);
-	return err == RT_OK && remove && out->files > 0 ? ps_dir_sync(dir, info) : err;
-}
-
-rt_err ps_names_scan_parts(const char *dir, uint32_t below, bool remove, struct ps_names_scan *out,
-	struct rt_errinfo *info)
-{
-	return names_scan(dir, &part_pattern, below, remove, out, info);
-}
-
-rt_err ps_names_scan_keys(const char *keys, uint64_t set, uint32_t below, bool remove,
-	struct ps_names_scan *out, struct rt_errinfo *info)
-{
-	struct name_pattern pattern = {.ending = KEY_ENDING};
-	snprintf(pattern.prefix, sizeof(pattern.prefix), KEY_PREFIX, set);
-	return names_scan(keys, &pattern, below, remove, out, info);
+	return found;
 }

@@ -1,30 +1,44 @@
 /*
- * names.h - the names of a backup's files and keys, and scans of directories for them. Private to
+ * names.h - the names of a backup's files and keys, and the list of a directory's files. Private to
  * this directory.
  *
- * Part 36 is the file 000036.backup. The key of the backup set that begins with that part is the
- * file SET-000036.key, where SET is ps_backup_key_id.set as 16 hexadecimal digits.
+ * Part 36 is the file 000036.backup, its full copy is 000036-full.backup, and 000033-000064.backup
+ * is a merged file. The key of the backup set that begins with part 36 is the file SET-000036.key,
+ * where SET is ps_backup_key_id.set as 16 hexadecimal digits.
  */
 #ifndef PERSISTENCE_BACKUP_NAMES_H
 #define PERSISTENCE_BACKUP_NAMES_H
 
 #include "persistence/backup/backup.h"
 
-/* Return the malloc'd path of a part's file, or of a key file. */
-char *ps_names_part_path(const char *dir, uint32_t number);
-char *ps_names_key_path(const char *keys, uint64_t set, uint32_t generation);
-
-/* The result of a directory scan. The caller zeroes it first. */
-struct ps_names_scan {
-	uint32_t files, highest;
-	uint64_t bytes; /* the files' total size; counted only if the scan's `below` < UINT32_MAX */
+/* The file with the parts `from` to `number`. */
+struct ps_listed {
+	uint32_t from, number;
+	bool is_full_copy;
+	bool covered; /* a merged file has all its parts, so readers ignore it */
+	uint64_t bytes;
 };
 
-/* Finds the part files, or the key files of one backup, whose number is less than `below`. If
- * `remove` is set, removes them and syncs the directory. Other files are left alone. */
-RT_NODISCARD rt_err ps_names_scan_parts(const char *dir, uint32_t below, bool remove,
-	struct ps_names_scan *out, struct rt_errinfo *info);
-RT_NODISCARD rt_err ps_names_scan_keys(const char *keys, uint64_t set, uint32_t below, bool remove,
-	struct ps_names_scan *out, struct rt_errinfo *info);
+/* Sorted by `from`. A merged file precedes the files that it covers. */
+struct ps_listing {
+	struct ps_listed *files;
+	uint32_t count, cap;
+	uint32_t highest; /* the number of the newest part; 0 if there is none */
+};
+
+/* Return the malloc'd path of a part's file, or of a key file. */
+char *ps_names_part_path(const char *dir, const struct ps_listed *file);
+char *ps_names_key_path(const char *keys, uint64_t set, uint32_t generation);
+/* Returns the number of the set whose key has this file name, or 0 for any other name. */
+uint32_t ps_names_key_number(const char *name, uint64_t set);
+
+/* Adds a file to the struct ps_listing `arg`, unless its name is not that of a part. */
+void ps_listing_add(void *arg, const char *name, uint64_t bytes);
+/* Sorts the files, and marks the covered ones. */
+void ps_listing_finish(struct ps_listing *listing);
+/* Returns the file that has this part and is not covered, or NULL. If the part has a full copy too,
+ * `full` says which of the two. */
+const struct ps_listed *ps_listing_find(
+	const struct ps_listing *listing, uint32_t number, bool full);
 
 #endif

@@ -1,11 +1,7 @@
 /* read.c - decrypts, decompresses, verifies and visits the records in a backup's blocks. */
-#include <errno.h>
-#include <fcntl.h>
 #include <inttypes.h>
-#include <unistd.h>
 
-#include "persistence/backup/layout.h"
-#include "persistence/files.h"
+#include "persistence/backup/storage.h"
 #include "persistence/record.h"
 #include "proto/field.h"
 #include "runtime/base/assert.h"
@@ -20,39 +16,36 @@ static rt_err block_damaged(const struct ps_backup_part *part, const struct ps_b
 		block->first + block->count - 1, how);
 }
 
-static rt_err block_open_file(
-	struct ps_backup *backup, const struct ps_backup_part *part, struct rt_errinfo *info)
+static bool block_decrypt(const struct ps_backup *backup, const struct ps_backup_part *part,
+	const struct ps_backup_block *block, size_t *size)
 {
-	struct ps_backup_files *files = backup->files;
-	RT_ASSERT(files->next.path == NULL && !backup->newest_only);
-	if (files->fd >= 0 && (files->part == part->number || !backup->is_dir)) {
-		return RT_OK;
-	}
-	if (files->fd >= 0) {
-		(void)close(files->fd);
-	}
-	files->part = part->number;
-	files->fd = open(part->path, O_RDONLY | O_CLOEXEC);
-	return files->fd >= 0 ? RT_OK : ps_file_failed(info, "open", part->path, -errno);
+	const struct ps_backup_files *files = backup->files;
+	uint8_t place[PS_PART_PLACE_BYTES];
+	RT_ASSERT(part->traits.has_master || files->cipher != NULL);
+	struct ps_cipher *own = part->traits.has_master ? ps_keys_unwrap(backup, part) : NULL;
+	struct ps_cipher *cipher = part->traits.has_master ? own : files->cipher;
+	const bool good =
+		cipher != NULL && ps_cipher_decrypt(cipher, ps_part_block_place(part, block, place),
+					  files->packed, size);
+	ps_cipher_free(own);
+	return good;
 }
 
 /* Reads and decompresses a block, and checks its number of records. *out is valid until the next
  * block is read. */
-static rt_err block_unpack(struct ps_backup *backup, const struct ps_backup_part *part,
-	const struct ps_backup_block *block, struct rt_bytes *out, struct rt_errinfo *info)
+static rt_err block_unpack(struct ps_backup *backup, struct ps_backup_part *part,
+	const struct ps_backup_block *block, enum ps_storage_use use, struct rt_bytes *out,
+	struct rt_errinfo *info)
 {
 	struct ps_backup_files *files = backup->files;
-	RT_TRY(block_open_file(backup, part, info));
-	RT_TRY(ps_file_read_at(files->fd, part->path, block->at, files->packed, block->size, info));
+	RT_ASSERT(!backup->newest_only);
+	RT_TRY(ps_storage_read(files->storage, part, use, block->at,
+		(struct iovec){files->packed, block->size}, info));
 	if (ps_part_crc(rt_bytes_of(files->packed, block->size)) != block->crc) {
 		return block_damaged(part, block, "has a wrong checksum", info);
 	}
 	size_t packed_size = block->size;
-	uint8_t place[PS_PART_PLACE_BYTES];
-	RT_ASSERT((part->key.set != 0) == (files->cipher != NULL));
-	if (files->cipher != NULL &&
-		!ps_cipher_decrypt(files->cipher, ps_part_block_place(part, block, place),
-			files->packed, &packed_size)) {
+	if (part->key.set != 0 && !block_decrypt(backup, part, block, &packed_size)) {
 		return block_damaged(part, block, "was altered after it was encrypted", info);
 	}
 	files->unpacker = files->unpacker != NULL ? files->unpacker : RT_MUST(ZSTD_createDCtx());
@@ -92,7 +85,7 @@ rt_err ps_backup_read_span(struct ps_backup *backup, const struct ps_backup_span
 {
 	RT_ASSERT(span->last < backup->part_count && span->log < backup->log_count);
 	for (uint32_t i = 0; i <= span->last; i++) {
-		const struct ps_backup_part *part = &backup->parts[i];
+		struct ps_backup_part *part = &backup->parts[i];
 		if (span->out_part != NULL) {
 			*span->out_part = i;
 		}
@@ -103,7 +96,7 @@ rt_err ps_backup_read_span(struct ps_backup *backup, const struct ps_backup_span
 			if (block->log != span->log || block->first + block->count <= span->from) {
 				continue;
 			}
-			RT_TRY(block_unpack(backup, part, block, &records, info));
+			RT_TRY(block_unpack(backup, part, block, PS_READ_AND_KEEP, &records, info));
 			if (!block_visit(block, records, span->from, visit, arg)) {
 				return RT_OK;
 			}
@@ -121,13 +114,13 @@ rt_err ps_backup_read(struct ps_backup *backup, uint32_t log, uint64_t from, ps_
 
 rt_err ps_backup_verify(struct ps_backup *backup, uint32_t index, struct rt_errinfo *info)
 {
-	const struct ps_backup_part *part = &backup->parts[index];
+	struct ps_backup_part *part = &backup->parts[index];
 	for (uint32_t i = 0; i < part->block_count; i++) {
 		const struct ps_backup_block *block = &part->blocks[i];
 		const struct ps_backup_end *end = &part->ends[block->log];
 		struct rt_bytes rest, bytes;
 		struct ps_record record;
-		RT_TRY(block_unpack(backup, part, block, &rest, info));
+		RT_TRY(block_unpack(backup, part, block, PS_READ_ONCE, &rest, info));
 		for (uint64_t at = block->first; pr_item_next(&rest, PS_PART_RECORD, &bytes) == 1;
 			at++) {
 			if (ps_record_decode(bytes, &record) != RT_OK ||

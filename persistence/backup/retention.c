@@ -1,7 +1,8 @@
 /* retention.c - decides when backup sets begin and expire, and removes the expired ones. */
 #include "persistence/backup/retention.h"
 
-#include "persistence/backup/names.h"
+#include "persistence/backup/storage.h"
+#include "persistence/files.h"
 #include "runtime/base/assert.h"
 
 uint32_t ps_retention_oldest_kept(const struct ps_backup_part *part)
@@ -40,16 +41,27 @@ static uint32_t retention_find_oldest(
 	return oldest;
 }
 
+bool ps_retention_changes_key(
+	const struct ps_retention *retention, const struct ps_backup_part *last)
+{
+	return retention->masters != NULL
+		       ? !last->traits.has_master ||
+				 last->key.fingerprint != retention->masters->fingerprints[0]
+		       : retention->keys != NULL && last->key.set == 0;
+}
+
 struct ps_backup_plan ps_retention_plan(const struct ps_retention *retention,
 	const struct ps_backup_part *last, uint64_t cluster_ms, uint64_t local_ms)
 {
-	struct ps_backup_plan plan = {.full = true, .oldest_kept = 1, .keys = retention->keys};
+	struct ps_backup_plan plan = {.full = true,
+		.oldest_kept = 1,
+		.keys = retention->keys,
+		.masters = retention->masters};
 	if (last == NULL) {
 		return plan;
 	}
 	const uint64_t keep_ms = retention->keep_ms;
-	const bool starts_encrypting = retention->keys != NULL && last->key.set == 0;
-	plan.full = retention->full || starts_encrypting ||
+	plan.full = retention->full || ps_retention_changes_key(retention, last) ||
 		    retention_is_due(keep_ms, last->generation.time_ms, cluster_ms);
 	plan.oldest_kept = keep_ms == 0
 				   ? last->number + 1
@@ -57,20 +69,52 @@ struct ps_backup_plan ps_retention_plan(const struct ps_retention *retention,
 	return plan;
 }
 
+struct key_removal {
+	const struct ps_backup_plan *plan;
+	uint64_t set;
+	bool dry_run;
+	uint32_t count;
+	rt_err err;
+	struct rt_errinfo *info;
+};
+
+static void retention_see_key(void *arg, const char *name, uint64_t bytes)
+{
+	struct key_removal *removal = arg;
+	const uint32_t number = ps_names_key_number(name, removal->set);
+	(void)bytes;
+	if (removal->err == RT_OK && number != 0 && number < removal->plan->oldest_kept) {
+		removal->count++;
+		removal->err = removal->dry_run
+				       ? RT_OK
+				       : ps_file_remove(removal->plan->keys, name, removal->info);
+	}
+}
+
 /* Removes the keys first, because that makes every copy of their backup sets unreadable. */
 rt_err ps_retention_remove(const struct ps_backup *backup, const struct ps_backup_plan *plan,
 	bool dry_run, struct ps_retention_removed *out, struct rt_errinfo *info)
 {
 	const struct ps_backup_part *last = ps_backup_last(backup);
-	struct ps_names_scan keys = {0}, parts = {0};
+	const struct ps_listing *listing = &backup->files->listing;
+	struct key_removal keys = {
+		.plan = plan, .set = last->key.set, .dry_run = dry_run, .info = info};
 	RT_ASSERT(
 		backup->is_dir && (dry_run || plan->oldest_kept <= ps_retention_oldest_kept(last)));
-	if (last->key.set != 0) {
-		RT_TRY(ps_names_scan_keys(
-			plan->keys, last->key.set, plan->oldest_kept, !dry_run, &keys, info));
+	if (last->key.set != 0 && plan->keys != NULL) {
+		RT_TRY(ps_storage_scan(plan->keys, retention_see_key, &keys, info));
+		RT_TRY(keys.err);
 	}
-	RT_TRY(ps_names_scan_parts(backup->path, plan->oldest_kept, !dry_run, &parts, info));
-	*out = (struct ps_retention_removed){
-		.parts = parts.files, .keys = keys.files, .bytes = parts.bytes};
+	struct ps_retention_removed removed = {.keys = keys.count};
+	for (uint32_t i = 0; i < listing->count; i++) {
+		const struct ps_listed *file = &listing->files[i];
+		if (file->number < plan->oldest_kept) {
+			RT_TRY(dry_run ? RT_OK : ps_storage_remove(backup, file, info));
+			removed.parts++;
+			removed.bytes += file->bytes;
+		}
+	}
+	RT_TRY(dry_run || removed.parts == 0 ? RT_OK : ps_storage_sync(backup, info));
+	*out = removed;
 	return RT_OK;
 }

@@ -23,7 +23,13 @@ struct ps_retention {
 	uint64_t keep_ms;
 	bool full;        /* begin a new backup set even if none is due */
 	const char *keys; /* the directory of the keys; NULL for no encryption */
+	const struct ps_backup_masters *masters; /* used instead of `keys` unless it is NULL */
 };
+
+/* Returns true if the next part cannot continue the set of `last`, because it gets another kind of
+ * key, or another master key. */
+bool ps_retention_changes_key(
+	const struct ps_retention *retention, const struct ps_backup_part *last);
 
 /* Plans the backup's next part (one full or incremental run) after `last`, which is NULL for the
  * first part. Backup sets are dated by the cluster's clock, and expire only if they are old enough
@@ -40,7 +46,7 @@ struct ps_retention_removed {
 };
 
 /* Removes the keys and the files of the backup sets before plan->oldest_kept from a directory. The
- * caller holds the lock, and has finished the planned part. With `dry_run` it only counts them. */
+ * caller has finished and confirmed the planned part. With `dry_run` it only counts them. */
 RT_NODISCARD rt_err ps_retention_remove(const struct ps_backup *backup,
 	const struct ps_backup_plan *plan, bool dry_run, struct ps_retention_removed *out,
 	struct rt_errinfo *info);

@@ -1,25 +1,19 @@
 /* write.c - locks a backup and adds a part to it. */
-#include <errno.h>
-#include <fcntl.h>
 #include <stdio.h>
-#include <sys/file.h>
 #include <sys/stat.h>
-#include <unistd.h>
 
-#include "persistence/backup/layout.h"
-#include "persistence/files.h"
+#include "persistence/backup/storage.h"
 #include "proto/field.h"
 #include "runtime/base/array.h"
 
-#define LEVEL       1
-#define UNFINISHED  "unfinished" /* in a directory, the name of the part being written */
-/* Sync after this many bytes. Otherwise a node on the same disk could have its syncs wait for a
- * whole backup to be written out. */
-#define FLUSH_BYTES (UINT64_C(2) << 20)
+#define LEVEL 1
 
 bool ps_backup_is_dir(const char *path)
 {
 	struct stat file;
+	if (ps_bucket_is_url(path)) {
+		return true;
+	}
 	if (stat(path, &file) == 0) {
 		return S_ISDIR(file.st_mode);
 	}
@@ -27,36 +21,6 @@ bool ps_backup_is_dir(const char *path)
 	const char *name = slash != NULL ? slash + 1 : path;
 	const char *dot = strrchr(name, '.');
 	return dot == NULL || dot == name || dot[1] == '\0';
-}
-
-/* Returns the malloc'd path of the directory that holds the backup's files. */
-static char *writing_dir_of(const struct ps_backup *backup)
-{
-	const char *slash = strrchr(backup->path, '/');
-	return RT_MUST(backup->is_dir  ? strdup(backup->path)
-		       : slash == NULL ? strdup(".")
-				       : strndup(backup->path, (size_t)(slash - backup->path) + 1));
-}
-
-static rt_err writing_lock(struct ps_backup *backup, struct rt_errinfo *info)
-{
-	struct ps_backup_files *files = backup->files;
-	char *dir = writing_dir_of(backup);
-	rt_err err = ps_dir_make(dir, info);
-	free(dir);
-	RT_TRY(err);
-	/* NFS locks only files that are open for writing, so a backup that is a directory is locked
-	 * through a file in it. */
-	char *path = backup->is_dir ? ps_path(backup->path, "lock") : ps_concat(backup->path, "");
-	files->lock = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
-	if (files->lock < 0 || flock(files->lock, LOCK_EX | LOCK_NB) != 0) {
-		err = errno == EWOULDBLOCK
-			      ? rt_errinfo_set(info, RT_E_FENCED,
-					"%s: another troupe backup is writing there", backup->path)
-			      : ps_file_failed(info, "open", path, -errno);
-	}
-	free(path);
-	return err;
 }
 
 rt_err ps_backup_lock(
@@ -68,9 +32,10 @@ rt_err ps_backup_lock(
 		return rt_errinfo_set(
 			info, RT_E_INVAL, "\"%s\" is neither a file nor a directory", path);
 	}
-	struct ps_backup *backup = ps_backup_new(path, ps_backup_is_dir(path));
+	struct ps_backup *backup = NULL;
+	RT_TRY(ps_backup_new(path, ps_backup_is_dir(path), &backup, info));
 	backup->newest_only = newest_only && backup->is_dir;
-	rt_err err = writing_lock(backup, info);
+	rt_err err = ps_storage_lock(backup, info);
 	err = err == RT_OK ? ps_backup_load(backup, UINT32_MAX, info) : err;
 	if (err != RT_OK) {
 		ps_backup_close(backup);
@@ -88,7 +53,9 @@ static struct ps_part_head writing_head(const struct ps_backup *backup)
 	struct ps_part_head head = {.number = part->number,
 		.log_count = backup->log_count,
 		.block_count = part->block_count,
-		.before_crc = backup->part_count > 0 ? ps_backup_last(backup)->crc : 0,
+		.before_crc = backup->files->before_crc,
+		.traits = part->traits,
+		.crc = part->crc,
 		.time_ms = part->time_ms,
 		.generation = part->generation,
 		.earlier_count = part->earlier_count,
@@ -97,15 +64,14 @@ static struct ps_part_head writing_head(const struct ps_backup *backup)
 	return head;
 }
 
-static rt_err writing_put_head(
-	struct ps_backup *backup, struct ps_part_head *head, struct rt_errinfo *info)
+static rt_err writing_create(struct ps_backup *backup, struct rt_errinfo *info)
 {
-	const struct ps_backup_files *files = backup->files;
+	struct ps_backup_files *files = backup->files;
+	struct ps_part_head head = writing_head(backup);
 	uint8_t bytes[PS_PART_HEAD];
-	ps_part_head_encode(head, bytes);
-	RT_TRY(ps_file_write_at(files->fd, files->next.path, files->next.at,
-		rt_bytes_of(bytes, sizeof(bytes)), info));
-	return ps_file_sync(files->fd, files->next.path, info);
+	files->packer = files->packer != NULL ? files->packer : RT_MUST(ZSTD_createCCtx());
+	ps_part_head_encode(&head, bytes);
+	return ps_storage_create(backup, rt_bytes_of(bytes, sizeof(bytes)), info);
 }
 
 static bool writing_is_full(const struct ps_backup_part *part)
@@ -128,14 +94,16 @@ static struct ps_backup_part writing_plan_part(
 {
 	static const struct ps_backup_part none;
 	const struct ps_backup_part *last = backup->part_count > 0 ? ps_backup_last(backup) : &none;
-	struct ps_backup_part part = ps_backup_new_part(backup, last->number + 1);
-	part.generation = last->generation;
+	struct ps_backup_part part = ps_backup_new_part(
+		backup, &(struct ps_listed){.from = last->number + 1, .number = last->number + 1});
+	part.generation = plan->adopts.first != 0 ? plan->adopts : last->generation;
+	part.traits.follower = plan->follower;
 	part.key = last->key;
 	part.earlier = RT_MUST(calloc(last->earlier_count + 1ull, sizeof(*part.earlier)));
 	for (uint32_t i = 0; i < last->earlier_count; i++) {
 		writing_list_earlier(&part, last->earlier[i], plan->oldest_kept);
 	}
-	if (plan->full && last != &none) {
+	if ((plan->full || plan->adopts.first != 0) && last != &none) {
 		RT_ASSERT(backup->is_dir);
 		writing_list_earlier(&part, last->generation, plan->oldest_kept);
 	}
@@ -146,69 +114,78 @@ static struct ps_backup_part writing_plan_part(
 	return part;
 }
 
-static rt_err writing_get_key(struct ps_backup *backup, const char *keys, struct rt_errinfo *info)
+static rt_err writing_get_key(
+	struct ps_backup *backup, const char *keys, bool has_master, struct rt_errinfo *info)
 {
 	struct ps_backup_files *files = backup->files;
-	if (keys == NULL || !writing_is_full(&files->next)) {
+	if (!has_master && (keys == NULL || !writing_is_full(&files->next))) {
+		RT_TRY(ps_backup_unlock(backup, keys, NULL, info));
 		RT_ASSERT((keys != NULL) == (files->next.key.set != 0));
-		return ps_backup_unlock(backup, keys, info);
+		return RT_OK;
 	}
 	ps_cipher_free(files->cipher);
 	files->cipher = NULL;
-	return ps_keys_create(keys, &files->next, &files->cipher, info);
+	return has_master ? ps_keys_wrap(backup, &files->next, &files->cipher, info)
+			  : ps_keys_create(keys, &files->next, &files->cipher, info);
 }
 
 rt_err ps_backup_begin(struct ps_backup *backup, const char *cluster, uint32_t log_count,
 	const struct ps_backup_plan *plan, struct rt_errinfo *info)
 {
 	struct ps_backup_files *files = backup->files;
-	RT_ASSERT(files->lock >= 0 && files->fd < 0);
 	RT_ASSERT(backup->part_count == 0 || backup->log_count == log_count);
 	snprintf(backup->cluster, sizeof(backup->cluster), "%s", cluster);
 	backup->log_count = log_count;
+	backup->masters = plan->masters != NULL ? *plan->masters : backup->masters;
+	files->before_crc = backup->part_count > 0 ? ps_backup_last(backup)->crc : 0;
 	files->next = writing_plan_part(backup, plan);
-	RT_TRY(writing_get_key(backup, plan->keys, info));
-	files->packer = files->packer != NULL ? files->packer : RT_MUST(ZSTD_createCCtx());
-	char *path =
-		backup->is_dir ? ps_path(backup->path, UNFINISHED) : ps_concat(backup->path, "");
-	files->fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
-	rt_err err = files->fd >= 0 && ftruncate(files->fd, (off_t)files->next.at) == 0
-			     ? ps_file_sync(files->fd, path, info)
-			     : ps_file_failed(info, "write", path, -errno);
-	free(path);
-	struct ps_part_head head = writing_head(backup);
-	return err == RT_OK ? writing_put_head(backup, &head, info) : err;
+	RT_TRY(writing_get_key(backup, plan->keys, plan->masters != NULL, info));
+	return writing_create(backup, info);
+}
+
+/* Starts a substitute for the last part. It continues `before`, or is a full copy if that is NULL. */
+static rt_err writing_begin_substitute(
+	struct ps_backup *backup, const struct ps_backup_part *before, struct rt_errinfo *info)
+{
+	struct ps_backup_files *files = backup->files;
+	const struct ps_backup_part *last = ps_backup_last(backup);
+	const struct ps_listed file = {.from = before != NULL ? before->number + 1 : last->number,
+		.number = last->number,
+		.is_full_copy = before == NULL};
+	struct ps_backup_part *part = &files->next;
+	*part = ps_backup_new_part(backup, &file);
+	part->traits.follower = last->traits.follower;
+	part->crc = last->crc;
+	part->key = last->key;
+	part->generation = before != NULL ? last->generation
+					  : (struct ps_backup_generation){.first = last->number};
+	for (uint32_t i = 0; i < backup->log_count; i++) {
+		part->ends[i] = before != NULL ? before->ends[i] : (struct ps_backup_end){0};
+	}
+	part->earlier = RT_MUST(calloc(last->earlier_count + 1ull, sizeof(*part->earlier)));
+	for (uint32_t i = 0; i < last->earlier_count; i++) {
+		writing_list_earlier(part, last->earlier[i], 0);
+	}
+	files->before_crc = before != NULL ? before->crc : 0;
+	RT_TRY(writing_get_key(backup, NULL, last->traits.has_master, info));
+	RT_ASSERT(part->key.fingerprint == last->key.fingerprint);
+	return writing_create(backup, info);
+}
+
+rt_err ps_backup_begin_full_copy(struct ps_backup *backup, struct rt_errinfo *info)
+{
+	return writing_begin_substitute(backup, NULL, info);
+}
+
+rt_err ps_backup_begin_merged(struct ps_backup *backup, struct rt_errinfo *info)
+{
+	return writing_begin_substitute(backup, &backup->parts[0], info);
 }
 
 void ps_backup_give_up(struct ps_backup *backup)
 {
-	struct ps_backup_files *files = backup->files;
-	if (files->next.path == NULL) {
-		return;
-	}
-	/* A failure is harmless: readers ignore the unfinished part (backup increment) left
-	 * behind. */
-	bool gone = backup->is_dir
-			    ? ps_file_remove(backup->path, UNFINISHED, NULL) == RT_OK
-			    : files->fd >= 0 && ftruncate(files->fd, (off_t)files->next.at) == 0;
-	RT_MAYBE(gone);
-	ps_backup_part_done(&files->next);
-}
-
-static rt_err writing_append(
-	struct ps_backup *backup, struct rt_bytes bytes, struct rt_errinfo *info)
-{
-	const struct ps_backup_files *files = backup->files;
-	struct ps_backup_part *part = &backup->files->next;
-	uint64_t at = part->at + part->bytes;
-	RT_TRY(ps_file_write_at(files->fd, part->path, at, bytes, info));
-	part->bytes += bytes.size;
-	if ((at + bytes.size) / FLUSH_BYTES > at / FLUSH_BYTES) {
-		RT_TRY(ps_file_sync(files->fd, part->path, info));
-		(void)posix_fadvise(files->fd, (off_t)(at - at % FLUSH_BYTES), (off_t)FLUSH_BYTES,
-			POSIX_FADV_DONTNEED);
-	}
-	return RT_OK;
+	ps_storage_abandon(backup);
+	ps_backup_part_done(&backup->files->next);
 }
 
 rt_err ps_backup_add(
@@ -245,24 +222,13 @@ rt_err ps_backup_add(
 	}
 	block.size = (uint32_t)size;
 	block.crc = ps_part_crc(rt_bytes_of(files->packed, size));
-	RT_TRY(writing_append(backup, rt_bytes_of(files->packed, size), info));
+	RT_TRY(ps_storage_append(backup, rt_bytes_of(files->packed, size), info));
 	RT_ARRAY_GROW(part->blocks, part->block_cap, part->block_count + 1);
 	part->blocks[part->block_count++] = block;
 	part->records += block.count;
 	part->ends[log].offset += block.count;
 	part->ends[log].hash = ps_backup_hash(part, last);
 	return RT_OK;
-}
-
-static rt_err writing_name(const struct ps_backup *backup, struct rt_errinfo *info)
-{
-	char *dir = writing_dir_of(backup);
-	char *unfinished = ps_path(dir, UNFINISHED);
-	rt_err err = backup->is_dir ? ps_dir_rename(dir, unfinished, backup->files->next.path, info)
-				    : ps_dir_sync(dir, info);
-	free(unfinished);
-	free(dir);
-	return err;
 }
 
 rt_err ps_backup_finish(struct ps_backup *backup, uint64_t time_ms,
@@ -275,28 +241,29 @@ rt_err ps_backup_finish(struct ps_backup *backup, uint64_t time_ms,
 	for (uint32_t i = 0; i < backup->log_count; i++) {
 		RT_ASSERT(asked[i].first_asked <= asked[i].second_asked &&
 			  asked[i].second_asked <= part->ends[i].offset);
+		RT_ASSERT(!ps_part_is_substitute(&part->traits) ||
+			  asked[i].offset == part->ends[i].offset);
 		part->ends[i].first_asked = asked[i].first_asked;
 		part->ends[i].second_asked = asked[i].second_asked;
 	}
 	struct rt_bytes table = ps_part_table_encode(part, backup->log_count);
 	struct ps_part_head head = writing_head(backup);
 	head.table_crc = ps_part_crc(table);
-	rt_err err = writing_append(backup, table, info);
+	rt_err err = ps_storage_append(backup, table, info);
 	rt_bytes_free(table);
 	RT_TRY(err);
-	RT_TRY(ps_file_sync(files->fd, part->path, info));
+	uint8_t bytes[PS_PART_HEAD];
 	head.size = part->bytes;
-	RT_TRY(writing_put_head(backup, &head, info));
-	RT_TRY(writing_name(backup, info));
+	ps_part_head_encode(&head, bytes);
+	RT_TRY(ps_storage_publish(backup, rt_bytes_of(bytes, sizeof(bytes)), info));
+	ps_storage_abandon(backup);
 	part->crc = head.crc;
-	if (writing_is_full(part)) {
+	if (writing_is_full(part) || ps_part_is_substitute(&part->traits) || backup->newest_only) {
 		ps_backup_drop_parts(backup);
 	}
 	RT_ARRAY_GROW(backup->parts, backup->part_cap, backup->part_count + 1);
 	backup->parts[backup->part_count++] = *part;
 	backup->unfinished = false;
 	*part = (struct ps_backup_part){0};
-	(void)close(files->fd);
-	files->fd = -1;
 	return RT_OK;
 }

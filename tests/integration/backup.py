@@ -377,8 +377,8 @@ class Files(Case):
         def run(*words: str) -> "subprocess.CompletedProcess[str]":
             return subprocess.run(words, cwd=here, env=dict(os.environ, TROUPE_URL=self.node.url), text=True,
                                   capture_output=True, timeout=60)
-        self.assertIn("rclone", run(troupe(), "backup", "s3://bucket/shop").stderr)
-        for word in "s3://bucket/shop", "ann@host:shop", "~ann", "$HOME":
+        self.assertIn("rclone", run(troupe(), "backup", "gs://bucket/shop").stderr)
+        for word in "gs://bucket/shop", "ann@host:shop", "~ann", "$HOME":
             for words in ([troupe(), "backup", word], [troupe(), "backup", "verify", word],
                           [troupe(), "restore", word, "--data", "new"],
                           [troupe(), "restore", self.place, "--data", word],
@@ -427,7 +427,7 @@ class Files(Case):
             file.write("mine")
         self.run_it("backup", file.name, code=USAGE, says="notes.txt: the file does not begin with the header")
         self.assertEqual(os.path.getsize(file.name), 4)
-        self.run_it("backup", code=USAGE, says=r"backup needs DIR\|FILE")
+        self.run_it("backup", code=USAGE, says="backup needs BACKUP")
         self.run_it("backup", self.place, "--url", "ipc://" + self.folder + "/none", "--timeout", "0.1",
                     code=UNAVAILABLE, says="no node answered")
         self.assertFalse(os.path.exists(self.place))

@@ -1,404 +1,72 @@
-/* create.c - troupe backup: reads the new records in the logs of a running cluster, and adds them
- * to the backup as a part. The cluster is never paused; a consistent cut is computed at restore
- * time (cut.h). */
-#include <inttypes.h>
-#include <unistd.h>
+/* create.c - troupe backup: opens the destination, and runs one backup or a continuous one. */
+#include <libgen.h>
 
-#include "actors/access/access.h"
-#include "actors/access/access.pb-c.h"
-#include "cmd/troupe/backup/call_group.h"
+#include "cmd/troupe/backup/follow.h"
 #include "cmd/troupe/backup/keep.h"
 #include "cmd/troupe/backup/list.h"
-#include "cmd/troupe/backup/throttle.h"
-#include "cmd/troupe/client.h"
 #include "cmd/troupe/commands.h"
-#include "cmd/troupe/terminal.h"
+#include "persistence/bucket/bucket.h"
 #include "persistence/files.h"
-#include "persistence/record.h"
-#include "proto/field.h"
-#include "proto/validate.h"
-#include "runtime/base/assert.h"
-#include "runtime/base/clock.h"
-#include "sharding/region/log.pb-c.h"
-#include "sharding/region/log_calls.h"
-#include "sharding/shard.h"
 
-#define TICK_MS     2u /* longer than one tick of the records' timestamps */
-#define SAY_MS      1000u
-#define PAGE_RECORD 1u /* field numbers of the message Page */
-#define PAGE_BUSY   2u
-#define PAGE_PAGES  3u
-#define PAGE_SWEEP  4u
-/* A backup adds another part if a sweep removed records while it was copying them. This is the most
- * parts that it adds. */
-#define PARTS_MAX   4u
-
-struct backup_job {
-	const struct tr_options *options;
-	const char *path;
-	struct troupe_client *client;
-	struct ps_backup *backup;
-	struct ps_retention retention;
-	struct ps_backup_plan plan;
-	char cluster[PS_BACKUP_CLUSTER + 1];
-	uint32_t shards;
-	struct ps_backup_end *ends;
-	/* Each log's end, as reported in the current one of the three readings (struct
-	 * ps_backup_end). */
-	struct {
-		uint64_t offset;
-		bool known;
-	} * asked;
-	uint64_t time_ms;
-	uint64_t left, said_ms; /* records left to copy; when progress was last printed */
-	struct tr_throttle throttle;
-	/* True if this part follows one during whose copying a sweep removed records (see
-	 * `overtaken`). */
-	bool continues;
-	/* True if a sweep overtook the copying: the part may lack both the records that the sweep
-	 * removed and the record of the sweep itself. */
-	bool overtaken;
-};
-
-static struct troupe_call backup_job_call(const struct backup_job *job, uint32_t log, char id[16])
+/* Returns true if the path names one file of another backup, which writing there would damage. A
+ * single-file backup may have such a name too, but has no lock beside it. */
+static bool create_names_a_part(const char *path)
 {
-	snprintf(id, 16, "%u", log);
-	return (struct troupe_call){.kind = TROUPE_QUERY,
-		.type = SH_LOG_TYPE,
-		.id = log > 0 && log == job->shards ? SH_LOG_META : id,
-		.name = SH_LOG_END,
-		.expected = -1};
-}
-
-static enum tr_exit backup_job_ask(
-	struct backup_job *job, const struct troupe_call *call, struct troupe_answer *out)
-{
-	if (troupe_client_call(job->client, call, out) == TROUPE_NOT_FOUND) {
-		return TR_FAIL(TR_UNAVAILABLE,
-			"a node's version does not support backups: upgrade all nodes first, or "
-			"copy the data directory of a stopped node");
-	}
-	return tr_client_report(job->options, job->client, call, out);
-}
-
-/* ---- where the logs end ---- */
-
-/* Stores a log's end. The first response also sets the cluster's id and its number of shards. */
-static void backup_job_hear_end(void *arg, uint32_t log, const struct troupe_answer *answer)
-{
-	struct backup_job *job = arg;
-	Troupe__Log__End *end = answer->code != TROUPE_OK
-					? NULL
-					: pr_validate_unpack(&troupe__log__end__descriptor, NULL,
-						  tr_payload(answer));
-	if (end != NULL && job->shards == 0 && end->shards > 0 && end->shards <= SH_SHARDS_MAX) {
-		snprintf(job->cluster, sizeof(job->cluster), "%s", end->cluster);
-		job->shards = end->shards;
-	}
-	if (end != NULL && end->shards == job->shards && strcmp(end->cluster, job->cluster) == 0) {
-		job->asked[log].offset = end->offset;
-		job->asked[log].known = true;
-		job->time_ms = end->time_ms > job->time_ms ? end->time_ms : job->time_ms;
-	}
-	troupe__log__end__free_unpacked(end, NULL);
-}
-
-static enum tr_exit backup_job_ask_end(struct backup_job *job, uint32_t log)
-{
-	char id[16];
-	const struct troupe_call call = backup_job_call(job, log, id);
-	struct troupe_answer answer;
-	enum tr_exit code = backup_job_ask(job, &call, &answer);
-	backup_job_hear_end(job, log, &answer);
-	troupe_answer_free(&answer);
-	if (code == TR_DONE && !job->asked[log].known) {
-		return TR_FAIL(TR_USAGE, "the nodes at %s belong to different clusters",
-			job->options->url);
-	}
-	return code;
-}
-
-/* Requests the ends of the logs 0 to count - 1 concurrently. A request that fails is repeated
- * alone, which reports the reason. */
-static enum tr_exit backup_job_ask_ends(struct backup_job *job, uint32_t count)
-{
-	struct tr_call_group group;
-	enum tr_exit code = TR_DONE;
-	memset(job->asked, 0, count * sizeof(*job->asked));
-	tr_call_group_begin(&group, backup_job_hear_end, job);
-	for (uint32_t log = 0; log < count; log++) {
-		char id[16];
-		const struct troupe_call call = backup_job_call(job, log, id);
-		tr_call_group_send(&group, job->client, &call, log);
-	}
-	tr_call_group_end(&group);
-	for (uint32_t log = 0; code == TR_DONE && log < count; log++) {
-		code = job->asked[log].known ? code : backup_job_ask_end(job, log);
-	}
-	return code;
-}
-
-/* Fetches the end offsets of the logs in three rounds (struct ps_backup_end). The meta log stores
- * the progress of process managers without naming the commands that this progress depends on, so
- * the caller fetches the meta log's end before all others. The last round fetches that end again,
- * so that the backup includes the newest tokens and catalog. */
-static enum tr_exit backup_job_ask_thrice(struct backup_job *job, uint64_t *out_time_ms)
-{
-	struct ps_backup_end *ends = job->ends;
-	uint32_t shards = job->shards;
-	enum tr_exit code = TR_DONE;
-	for (uint32_t round = 0; code == TR_DONE && round < 3; round++) {
-		code = backup_job_ask_ends(job, round < 2 ? shards : shards + 1);
-		for (uint32_t i = 0; i <= shards; i++) {
-			*(round == 0         ? &ends[i].first_asked
-				: round == 1 ? &ends[i].second_asked
-					     : &ends[i].offset) = job->asked[i].offset;
-		}
-		if (round == 0) {
-			*out_time_ms = job->time_ms;
-			uv_sleep(TICK_MS);
-		}
-	}
-	for (uint32_t i = 0; code == TR_DONE && i <= shards; i++) {
-		if (ends[i].first_asked > ends[i].second_asked ||
-			ends[i].second_asked > ends[i].offset) {
-			code = tr_client_malformed();
-		}
-	}
-	return code;
-}
-
-/* ---- throttling ---- */
-
-static void backup_job_rest(struct backup_job *job, uint64_t began_ns)
-{
-	uint64_t now_ms = rt_clock_now_ms();
-	if (now_ms >= job->said_ms + SAY_MS && isatty(STDERR_FILENO)) {
-		tr_terminal_progress("%" PRIu64 " records to go", job->left);
-		(void)tr_terminal_control(stderr, rt_bytes_str("\r"));
-		job->said_ms = now_ms;
-	}
-	const unsigned pause_ms =
-		tr_throttle_pause_ms(&job->throttle, rt_clock_now_ns() - began_ns);
-	if (pause_ms > 0 && !job->options->backup.no_throttle) {
-		uv_sleep(pause_ms);
-	}
-}
-
-/* ---- records ---- */
-
-static enum tr_exit backup_job_other_future(
-	const struct backup_job *job, uint32_t log, uint64_t offset)
-{
-	return TR_FAIL(TR_USAGE,
-		"%s has a different history than this cluster, whose data was replaced by an older "
-		"copy: they differ at %u:%" PRIu64 ". Back up to a new directory or file",
-		job->backup->path, log, offset);
-}
-
-/* Returns true if the record matches the hash of the log's last record in the previous part. A
- * record that a later sweep has changed cannot be compared, and is accepted. */
-static bool backup_job_continues(
-	const struct backup_job *job, const struct ps_backup_end *known, struct rt_bytes bytes)
-{
-	struct ps_record record;
-	return ps_backup_hash(ps_backup_last(job->backup), bytes) == known->hash ||
-	       (ps_record_decode(bytes, &record) == RT_OK && record.needs_sweep > known->offset);
-}
-
-/* Adds a page of records to the backup, and advances *at past them. The record at known->offset
- * ended the previous backup run (part), and is checked against the hash stored then. Only a full
- * backup adds that record again. */
-static enum tr_exit backup_job_add_page(struct backup_job *job, uint32_t log,
-	const struct ps_backup_end *known, const struct troupe_answer *answer, uint64_t *at)
-{
-	struct rt_bytes rest = tr_payload(answer);
-	const uint8_t *begin = rest.data, *end = begin;
-	struct rt_errinfo info = {0};
-	struct pr_field field;
-	struct tr_load_sample load_sample = {.node = answer->node, .at_ns = rt_clock_now_ns()};
-	uint64_t from = *at;
-	while (pr_field_next(&rest, &field) == 1) {
-		bool is_record = field.number == PAGE_RECORD && field.wire == PR_WIRE_BYTES;
-		if (is_record && *at == known->offset) {
-			if (!backup_job_continues(job, known, field.bytes)) {
-				return backup_job_other_future(job, log, *at);
-			}
-			begin = job->plan.full ? begin : rest.data;
-		}
-		load_sample.busy_us = field.number == PAGE_BUSY ? field.value : load_sample.busy_us;
-		load_sample.pages_us =
-			field.number == PAGE_PAGES ? field.value : load_sample.pages_us;
-		/* A sweep since the backup began may have removed records that are not copied yet.
-		 * That does not matter for the meta group, whose log is usable even if the backup
-		 * lacks the records that describe its sweeps. */
-		job->overtaken =
-			job->overtaken ||
-			(field.number == PAGE_SWEEP && field.value > job->ends[log].first_asked &&
-				log < job->shards);
-		end = is_record ? rest.data : end;
-		job->left -= is_record && (job->plan.full || *at != known->offset);
-		*at += is_record;
-	}
-	if (rest.size > 0 || *at == from || *at > job->ends[log].offset + 1) {
-		return tr_client_malformed();
-	}
-	tr_throttle_look(&job->throttle, &load_sample);
-	return tr_backup_end(
-		ps_backup_add(job->backup, log, rt_bytes_of(begin, (size_t)(end - begin)), &info),
-		&info);
-}
-
-static enum tr_exit backup_job_copy_log(
-	struct backup_job *job, uint32_t log, const struct ps_backup_end *known)
-{
-	Troupe__Log__Read read = TROUPE__LOG__READ__INIT;
-	enum tr_exit code = TR_DONE;
-	read.from = job->plan.full || known->offset == 0 ? 1 : known->offset;
-	read.upto = job->ends[log].offset;
-	read.sweeps = true;
-	while (code == TR_DONE && read.from <= read.upto) {
-		char id[16];
-		uint8_t packed[32];
-		struct troupe_answer answer;
-		struct troupe_call call = backup_job_call(job, log, id);
-		uint64_t began_ns = rt_clock_now_ns();
-		call.name = SH_LOG_READ;
-		call.payload = packed;
-		call.payload_size = troupe__log__read__pack(&read, packed);
-		code = backup_job_ask(job, &call, &answer);
-		code = code == TR_DONE ? backup_job_add_page(job, log, known, &answer, &read.from)
-				       : code;
-		troupe_answer_free(&answer);
-		backup_job_rest(job, began_ns);
-	}
-	return code;
-}
-
-static const struct ps_backup_end *backup_job_known(const struct backup_job *job, uint32_t log)
-{
-	static const struct ps_backup_end nothing;
-	const struct ps_backup_part *last = ps_backup_last(job->backup);
-	return last != NULL ? &last->ends[log] : &nothing;
-}
-
-static enum tr_exit backup_job_add_part(struct backup_job *job)
-{
-	struct rt_errinfo info = {0};
-	uint64_t time_ms = 0;
-	enum tr_exit code = backup_job_ask_thrice(job, &time_ms);
-	if (job->continues) {
-		job->plan.full = false;
-	} else {
-		job->plan = ps_retention_plan(
-			&job->retention, ps_backup_last(job->backup), time_ms, rt_clock_wall_ms());
-	}
-	for (uint32_t log = 0; code == TR_DONE && log <= job->shards; log++) {
-		uint64_t known = backup_job_known(job, log)->offset;
-		job->left += job->ends[log].offset - (job->plan.full ? 0 : known);
-		code = known > job->ends[log].first_asked ? backup_job_other_future(job, log, known)
-							  : code;
-	}
-	if (code == TR_DONE) {
-		code = tr_backup_end(ps_backup_begin(job->backup, job->cluster, job->shards + 1,
-					     &job->plan, &info),
-			&info);
-	}
-	for (uint32_t log = 0; code == TR_DONE && log <= job->shards; log++) {
-		code = backup_job_copy_log(job, log, backup_job_known(job, log));
-	}
-	return code != TR_DONE
-		       ? code
-		       : tr_backup_end(
-				 ps_backup_finish(job->backup, time_ms, job->ends, &info), &info);
-}
-
-/* Adds a part (one increment) to the backup. If a sweep removes records while they are copied, that
- * part can be restored only together with the sweep's own record, so another part is added at once.
- * No older backup set expires until that part is written. */
-static enum tr_exit backup_job_add_parts(struct backup_job *job)
-{
-	for (uint32_t i = 0; i < PARTS_MAX; i++) {
-		job->overtaken = false;
-		enum tr_exit code = backup_job_ask_end(job, job->shards);
-		code = code == TR_DONE ? backup_job_add_part(job) : code;
-		if (code != TR_DONE || !job->overtaken) {
-			return code;
-		}
-		job->continues = true;
-	}
-	return TR_FAIL(TR_UNAVAILABLE, "sweeps keep removing records during the backup; run it "
-				       "again when `troupe sweep status` shows none");
+	char *name = ps_concat(path, ""), *dir = ps_concat(path, "");
+	char *lock = ps_path(dirname(dir), "lock");
+	const bool names =
+		ps_backup_number_of(basename(name)) != 0 &&
+		(ps_bucket_is_url(path) || (ps_exists(lock) && ps_file_size(lock, "") == 0));
+	free(lock);
+	free(dir);
+	free(name);
+	return names;
 }
 
 /* Opens and locks the backup. A full backup needs no earlier one, so --full works even if earlier
- * files are lost. */
-static rt_err backup_job_lock(struct backup_job *job, struct rt_errinfo *info)
+ * files are lost. Where reading all tables would cost too much, the names of the files must do. */
+static rt_err create_lock(struct tr_backup_job *job, struct rt_errinfo *info)
 {
-	const bool moved = job->options->backup.moved;
-	if (!moved) {
-		tr_backup_warn_of_parents(job->path);
-	} else if (!ps_backup_is_dir(job->path) || !ps_exists(job->path)) {
+	const bool moved = job->options->backup.moved, remote = ps_bucket_is_url(job->path);
+	const bool by_names = remote || job->options->follow;
+	if (create_names_a_part(job->path)) {
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"%s names one file of a backup; leave out the file's name", job->path);
+	}
+	if (moved && (!ps_backup_is_dir(job->path) || !ps_exists(job->path))) {
 		return rt_errinfo_set(info, RT_E_NOTFOUND,
-			"%s is not a directory with a backup; run the first backup without --moved",
+			"%s is not a directory with a backup. If it has a remote copy, fetch the "
+			"newest file from there; "
+			"only if it has none, run the first backup without --moved",
 			job->path);
 	}
-	RT_TRY(ps_backup_lock(job->path, moved || job->retention.full, &job->backup, info));
+	if (!moved && !remote) {
+		tr_backup_warn_of_parents(job->path);
+	}
+	RT_TRY(ps_backup_lock(
+		job->path, moved || by_names || job->retention.full, &job->backup, info));
 	if (moved && job->backup->part_count == 0) {
 		return rt_errinfo_set(info, RT_E_NOTFOUND,
-			"%s has no backup file: copy the newest one back, or leave out --moved to "
-			"begin a new backup",
+			"%s has no backup file: copy the newest one back. Leave out --moved only "
+			"to "
+			"begin a new backup, whose remote copy needs a new place",
 			job->path);
 	}
-	return tr_keep_check_keys(job->backup, &job->retention, info);
+	return by_names && !job->retention.full ? ps_backup_confirm(job->backup, true, info)
+						: RT_OK;
 }
 
-/* Calls the node before it opens the backup, so that a wrong address leaves no empty directory. */
-static enum tr_exit backup_job_run(struct backup_job *job)
+static enum tr_exit create_once(struct tr_backup_job *job)
 {
 	struct rt_errinfo info = {0};
-	enum tr_exit code = backup_job_ask_end(job, 0);
+	enum tr_exit code = tr_backup_job_add(job);
+	code = code == TR_DONE ? tr_backup_end(ps_backup_confirm(job->backup, false, &info), &info)
+			       : code;
 	if (code == TR_DONE) {
-		code = tr_backup_end(backup_job_lock(job, &info), &info);
+		code = tr_keep_finish(job->options, job->backup, &job->plan);
+		tr_backup_job_record(job, (Troupe__Access__Backup)TROUPE__ACCESS__BACKUP__INIT);
 	}
-	if (code != TR_DONE) {
-		return code;
-	}
-	const struct ps_backup *backup = job->backup;
-	RT_ASSERT(backup != NULL);
-	if (backup->part_count > 0 && (strcmp(backup->cluster, job->cluster) != 0 ||
-					      backup->log_count != job->shards + 1)) {
-		return TR_FAIL(TR_USAGE,
-			"%s belongs to cluster %s, but this is cluster %s. Back up to a new "
-			"directory or file; a restored or recovered cluster counts as a new "
-			"cluster",
-			backup->path, backup->cluster, job->cluster);
-	}
-	return backup_job_add_parts(job);
-}
-
-/* Records the backup's time in the cluster's status. The backup is valid even if this fails. */
-static void backup_job_record(const struct backup_job *job)
-{
-	Troupe__Access__Backup completed = TROUPE__ACCESS__BACKUP__INIT;
-	uint8_t packed[16];
-	struct troupe_answer answer;
-	completed.time_ms = ps_backup_last(job->backup)->time_ms;
-	const struct troupe_call call = {.kind = TROUPE_COMMAND,
-		.type = AC_BACKUPS_TYPE,
-		.id = AC_BACKUPS_ID,
-		.name = "Record",
-		.payload = packed,
-		.payload_size = troupe__access__backup__pack(&completed, packed),
-		.expected = -1};
-	int code = troupe_client_call(job->client, &call, &answer);
-	if (code != TROUPE_OK) {
-		bool old = code == TROUPE_NOT_FOUND || code == TROUPE_FORBIDDEN;
-		tr_terminal_error("the backup is complete, but the cluster could not record its "
-				  "time, so its status and alerts do not count it: %s",
-			old ? "a node is older than 0.8.0" : troupe_code_name(code));
-	}
-	troupe_answer_free(&answer);
+	return code;
 }
 
 enum tr_exit tr_backup(const struct tr_options *options)
@@ -408,30 +76,26 @@ enum tr_exit tr_backup(const struct tr_options *options)
 	if (path == NULL) {
 		return TR_USAGE;
 	}
+	struct ps_backup_masters masters;
 	struct ps_retention retention;
 	struct rt_errinfo info = {0};
-	if (tr_keep_read(options, path, &retention, &info) != RT_OK) {
+	if (tr_keep_read(options, path, &retention, &info) != RT_OK ||
+		tr_backup_follow_check(options, path, &retention, &info) != RT_OK ||
+		ps_backup_read_masters(options->backup.master_key, &masters, &info) != RT_OK) {
 		return tr_backup_end(RT_E_INVAL, &info);
 	}
+	retention.masters = masters.count > 0 ? &masters : NULL;
 	if (options->dry_run) {
 		return tr_keep_dry_run(options, path, &retention);
 	}
-	struct backup_job job = {.options = options,
-		.path = path,
-		.retention = retention,
-		.client = tr_client_open(options),
-		.ends = RT_MUST(calloc(SH_SHARDS_MAX + 1, sizeof(*job.ends))),
-		.asked = RT_MUST(calloc(SH_SHARDS_MAX + 1, sizeof(*job.asked))),
-		.said_ms = rt_clock_now_ms(),
-		.throttle = tr_throttle_begin()};
-	enum tr_exit code = job.client != NULL ? backup_job_run(&job) : TR_USAGE;
+	/* Call the node first, so that a wrong address leaves no empty directory. */
+	struct tr_backup_job job;
+	enum tr_exit code = tr_backup_job_init(&job, options, path, &retention);
+	code = code == TR_DONE ? tr_backup_end(create_lock(&job, &info), &info) : code;
+	code = code == TR_DONE ? tr_backup_job_check(&job) : code;
 	if (code == TR_DONE) {
-		code = tr_keep_finish(options, job.backup, &job.plan);
-		backup_job_record(&job);
+		code = options->follow ? tr_backup_follow(&job) : create_once(&job);
 	}
-	ps_backup_close(job.backup);
-	troupe_client_close(job.client);
-	free(job.ends);
-	free(job.asked);
+	tr_backup_job_done(&job);
 	return code;
 }

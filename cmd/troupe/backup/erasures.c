@@ -155,16 +155,47 @@ static rt_err erasures_scan_backup(struct erasures_scan *scan, struct ps_backup 
 	return RT_OK;
 }
 
+/* Opens the newest set. If its master key is not given, returns RT_E_UNAVAILABLE or, with
+ * --accept-loss, opens the newest set whose key is. */
+static rt_err erasures_open_newest(const struct tr_options *options, const struct ps_backup *chosen,
+	struct ps_backup **out, struct rt_errinfo *info)
+{
+	for (uint32_t most = UINT32_MAX;;) {
+		struct rt_errinfo why = {0};
+		RT_TRY(ps_backup_open(chosen->path, most, out, info));
+		const struct ps_backup_part *first = &(*out)->parts[0];
+		if (!first->traits.has_master ||
+			ps_backup_unlock(*out, NULL, &chosen->masters, &why) == RT_OK) {
+			return RT_OK;
+		}
+		most = first->number - 1;
+		ps_backup_close(*out);
+		*out = NULL;
+		if (!options->cluster.accept_loss) {
+			return rt_errinfo_set(info, RT_E_UNAVAILABLE,
+				"%s. The restore needs the newest set for its erasures and revoked "
+				"tokens; if that key is lost, pass --accept-loss",
+				why.text);
+		}
+		tr_terminal_error(
+			"the erasures and the revocations of tokens after backup %u are undone: %s",
+			most, why.text);
+	}
+}
+
 static rt_err erasures_scan_newest(struct erasures_scan *scan, const struct tr_options *options,
 	const struct ps_backup *chosen, const struct tr_point *point, struct rt_errinfo *info)
 {
 	struct ps_backup *newest = NULL;
-	RT_TRY(ps_backup_open(chosen->path, UINT32_MAX, &newest, info));
+	RT_TRY(erasures_open_newest(options, chosen, &newest, info));
 	rt_err err = RT_OK;
 	if (ps_backup_last(newest)->number > ps_backup_last(chosen)->number &&
 		newest->log_count == chosen->log_count &&
 		strcmp(newest->cluster, chosen->cluster) == 0) {
-		err = ps_backup_unlock(newest, options->backup.keys, info);
+		err = ps_backup_pin(newest, info);
+		err = err == RT_OK ? ps_backup_unlock(
+					     newest, options->backup.keys, &chosen->masters, info)
+				   : err;
 		scan->has_read_meta = err == RT_OK;
 		err = err == RT_OK ? erasures_scan_backup(scan, newest, point, info) : err;
 	}
@@ -200,7 +231,12 @@ static rt_err erasures_draft(
 	return RT_OK;
 }
 
-void tr_erasures_read(struct tr_erasures *erasures, const struct tr_options *options,
+static bool erasures_may_retry(rt_err err)
+{
+	return err == RT_E_UNAVAILABLE || err == RT_E_AGAIN;
+}
+
+bool tr_erasures_read(struct tr_erasures *erasures, const struct tr_options *options,
 	struct ps_backup *backup, const struct tr_point *point)
 {
 	struct erasures_scan scan = {.erasures = erasures, .undoes = options->backup.undo_erasures};
@@ -228,6 +264,10 @@ void tr_erasures_read(struct tr_erasures *erasures, const struct tr_options *opt
 			     erasures->newest->parts[0].number == backup->parts[0].number;
 	err = err == RT_OK ? erasures_draft(&scan, goes_on ? erasures->newest : backup, &info)
 			   : err;
+	if (erasures_may_retry(err) || erasures_may_retry(newest)) {
+		tr_terminal_error("%s", info.text);
+		return false;
+	}
 	if (err != RT_OK || newest != RT_OK) {
 		tr_terminal_error(
 			"erasures and redactions may be undone by this restore, because a part of "
@@ -240,6 +280,7 @@ void tr_erasures_read(struct tr_erasures *erasures, const struct tr_options *opt
 				  "entities, so they are repeated only in part; run them again",
 			erasures->again.unfinished);
 	}
+	return true;
 }
 
 void tr_erasures_done(struct tr_erasures *erasures)

@@ -27,8 +27,9 @@ struct tr_erasures {
 };
 
 /* Reads from the backup the erasures and redactions (patches) that the restore must apply. If newer
- * backups cannot be read, warns on standard error and continues. */
-void tr_erasures_read(struct tr_erasures *erasures, const struct tr_options *options,
+ * backups are damaged, warns on standard error and continues. Prints an error and returns false if
+ * they are only unavailable, because another attempt would then undo no erasure. */
+bool tr_erasures_read(struct tr_erasures *erasures, const struct tr_options *options,
 	struct ps_backup *backup, const struct tr_point *point);
 void tr_erasures_done(struct tr_erasures *erasures);
 

@@ -11,6 +11,7 @@
 #include "cmd/troupe/client.h"
 #include "cmd/troupe/commands.h"
 #include "cmd/troupe/terminal.h"
+#include "persistence/bucket/bucket.h"
 #include "persistence/files.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
@@ -62,6 +63,17 @@ static char *keep_resolve(const char *path)
 	return resolved;
 }
 
+static bool keep_is_inside(const char *path, const char *dir)
+{
+	char *inner = keep_resolve(path), *outer = keep_resolve(dir);
+	const size_t size = strlen(outer);
+	const bool inside =
+		strncmp(inner, outer, size) == 0 && (inner[size] == '/' || inner[size] == '\0');
+	free(inner);
+	free(outer);
+	return inside;
+}
+
 static rt_err keep_check_keys_path(const char *keys, const char *path, struct rt_errinfo *info)
 {
 	struct stat file;
@@ -71,17 +83,12 @@ static rt_err keep_check_keys_path(const char *keys, const char *path, struct rt
 			"own",
 			keys);
 	}
-	char *inner = keep_resolve(keys), *outer = keep_resolve(path);
-	const size_t size = strlen(outer);
-	const bool inside =
-		strncmp(inner, outer, size) == 0 && (inner[size] == '/' || inner[size] == '\0');
-	free(inner);
-	free(outer);
-	return inside ? rt_errinfo_set(info, RT_E_INVAL,
-				"--keys: %s is inside the backup, so a copy of the backup would "
-				"include its keys; name a directory elsewhere",
-				keys)
-		      : RT_OK;
+	return keep_is_inside(keys, path)
+		       ? rt_errinfo_set(info, RT_E_INVAL,
+				 "--keys: %s is inside the backup, so a copy of the backup would "
+				 "include its keys; name a directory elsewhere",
+				 keys)
+		       : RT_OK;
 }
 
 rt_err tr_keep_read(const struct tr_options *options, const char *path, struct ps_retention *out,
@@ -92,6 +99,16 @@ rt_err tr_keep_read(const struct tr_options *options, const char *path, struct p
 		.keys = options->backup.keys};
 	if (options->backup.keep != NULL) {
 		RT_TRY(keep_read_period(options->backup.keep, &out->keep_ms, info));
+	}
+	if (options->backup.master_key != NULL &&
+		keep_is_inside(options->backup.master_key, path)) {
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"--master-key: the file is inside the backup, so a copy of the backup "
+			"would include it; keep it elsewhere");
+	}
+	if (options->backup.moved && ps_bucket_is_url(path)) {
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"--moved is for a local directory; a bucket keeps all its files");
 	}
 	if ((options->backup.keep != NULL || out->full) && !ps_backup_is_dir(path)) {
 		return rt_errinfo_set(info, RT_E_INVAL,
@@ -108,17 +125,22 @@ rt_err tr_keep_check_keys(
 	struct ps_backup *backup, const struct ps_retention *retention, struct rt_errinfo *info)
 {
 	const struct ps_backup_part *last = ps_backup_last(backup);
-	if (last == NULL || (retention->full && retention->keys != NULL)) {
+	const bool encrypts = retention->keys != NULL || retention->masters != NULL;
+	if (last == NULL || (retention->full && encrypts)) {
 		return RT_OK;
 	}
-	if (last->key.set == 0 && retention->keys != NULL && !backup->is_dir) {
+	if (!backup->is_dir && ps_retention_changes_key(retention, last)) {
 		return rt_errinfo_set(info, RT_E_INVAL,
-			"%s is not encrypted, and a single file cannot change that: back up to a "
+			"%s %s, and a single file cannot change that: back up to a "
 			"new file or directory",
-			backup->path);
+			backup->path, last->key.set == 0 ? "is not encrypted" : "has another key");
 	}
-	rt_err err = ps_backup_unlock(backup, retention->keys, info);
-	if (err == RT_E_NOTFOUND && backup->is_dir) {
+	if (retention->masters != NULL && !last->traits.has_master) {
+		return RT_OK;
+	}
+	rt_err err = ps_backup_unlock(backup, retention->keys, retention->masters, info);
+	if ((err == RT_E_NOTFOUND || (err != RT_OK && retention->masters != NULL)) &&
+		backup->is_dir) {
 		const struct rt_errinfo missing = *info;
 		return rt_errinfo_set(
 			info, err, "%s. If it is lost, begin a new set with --full", missing.text);

@@ -9,6 +9,8 @@
 #include "cmd/troupe/commands.h"
 #include "cmd/troupe/format.h"
 #include "cmd/troupe/table.h"
+#include "persistence/backup/retention.h"
+#include "persistence/bucket/bucket.h"
 #include "proto/position.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/instant.h"
@@ -25,8 +27,12 @@ enum tr_exit tr_backup_end(rt_err err, const struct rt_errinfo *info)
 const char *tr_backup_path(const char *word, char out[PATH_MAX])
 {
 	struct rt_errinfo info = {0};
+	if (ps_bucket_is_url(word)) {
+		return word;
+	}
 	if (cmd_path_check(word,
-		    "a backup is a local directory; copy it there and back with rclone copy "
+		    "a backup is a local path or s3://BUCKET/PREFIX; copy it elsewhere with rclone "
+		    "copy "
 		    "--immutable or rsync (see backup.md)",
 		    &info) != RT_OK) {
 		return TR_FAIL(NULL, "%s", info.text);
@@ -66,6 +72,9 @@ static void list_add_json(
 	tr_backup_add_position(line, offsets, shards);
 	pr_json_uint(line, "generation", part->generation.first);
 	pr_json_bool(line, "encrypted", part->key.set != 0);
+	if (part->traits.merged_from != 0) {
+		pr_json_uint(line, "mergedFrom", part->traits.merged_from);
+	}
 	free(offsets);
 }
 
@@ -97,9 +106,10 @@ struct generation_pass {
 		struct rt_errinfo *info);
 	/* the exit code for corruption if any was found, and otherwise that of the first failure */
 	enum tr_exit code;
-	uint32_t sound;        /* the number of backup parts that were verified */
-	uint64_t records;      /* the number of records in the verified parts */
-	uint32_t last_sound;   /* the number of the last backup part that was verified */
+	uint32_t sound;      /* the number of backup parts that were verified */
+	uint64_t records;    /* the number of records in the verified parts */
+	uint32_t last_sound; /* the number of the last backup part that was verified */
+	struct ps_backup_masters masters;
 	struct tr_table table; /* the list, in a terminal */
 };
 
@@ -113,13 +123,25 @@ static rt_err pass_visit_generation(struct generation_pass *pass, const struct p
 		return RT_OK;
 	}
 	RT_TRY(ps_backup_open(newest->path, last, &generation, info));
-	const bool belongs = generation->parts[0].number == first &&
+	/* A continuous backup may have moved its newest parts into a new set meanwhile. */
+	const bool belongs = (generation->parts[0].number == first ||
+				     generation->parts[0].traits.is_full_copy) &&
 			     strcmp(generation->cluster, newest->cluster) == 0;
 	rt_err err = belongs ? pass->visit(pass, generation, info)
 			     : rt_errinfo_set(info, RT_E_CORRUPT, "%s belongs to another backup",
 				       ps_backup_last(generation)->path);
 	ps_backup_close(generation);
 	return err;
+}
+
+/* Returns true if the set has expired since the pass began. */
+static bool pass_has_expired(const char *path, uint32_t first)
+{
+	struct ps_backup *now = NULL;
+	const bool has = ps_backup_open_newest(path, &now, NULL) == RT_OK &&
+			 ps_retention_oldest_kept(ps_backup_last(now)) > first;
+	ps_backup_close(now);
+	return has;
 }
 
 static void pass_note(struct generation_pass *pass, rt_err err, const struct rt_errinfo *info)
@@ -140,7 +162,9 @@ static rt_err pass_run(struct generation_pass *pass)
 		pass->code = TR_USAGE;
 		return RT_E_INVAL;
 	}
-	rt_err err = ps_backup_open_newest(path, &newest, &info);
+	rt_err err =
+		ps_backup_read_masters(pass->options->backup.master_key, &pass->masters, &info);
+	err = err == RT_OK ? ps_backup_open_newest(path, &newest, &info) : err;
 	if (err != RT_OK) {
 		pass_note(pass, err, &info);
 		return err;
@@ -155,9 +179,12 @@ static rt_err pass_run(struct generation_pass *pass)
 							    : part->number + 1;
 		info = (struct rt_errinfo){0};
 		err = pass_visit_generation(pass, newest, first, next - 1, &info);
+		err = err != RT_OK && i < earlier_count && pass_has_expired(path, first) ? RT_OK
+											 : err;
 		pass_note(pass, err, &info);
-		if (err == RT_E_INVAL && pass->options->backup.keys == NULL) {
-			break; /* All later backup sets need --keys too. */
+		if (err == RT_E_INVAL && pass->options->backup.keys == NULL &&
+			pass->masters.count == 0) {
+			break; /* All later backup sets need a key too. */
 		}
 	}
 	if (newest->unfinished) {
@@ -174,7 +201,9 @@ static void list_add_row(struct tr_table *table, const struct ps_backup_part *pa
 	tr_table_cell(table, "%u", part->number);
 	tr_table_text(table, tr_date_format(part->time_ms, time));
 	tr_table_cell(table, "%s%s",
-		part->number == part->generation.first ? "full" : "incremental",
+		part->number == part->generation.first ? "full"
+		: part->traits.merged_from != 0        ? "merged"
+						       : "incremental",
 		part->key.set != 0 ? ", encrypted" : "");
 	tr_table_count(table, part->records);
 	tr_table_text(table, tr_format_bytes(part->bytes).text);
@@ -216,7 +245,8 @@ enum tr_exit tr_backup_list(const struct tr_options *options)
 static rt_err pass_verify(
 	struct generation_pass *pass, struct ps_backup *generation, struct rt_errinfo *info)
 {
-	RT_TRY(ps_backup_unlock(generation, pass->options->backup.keys, info));
+	RT_TRY(ps_backup_pin(generation, info));
+	RT_TRY(ps_backup_unlock(generation, pass->options->backup.keys, &pass->masters, info));
 	for (uint32_t i = 0; i < generation->part_count; i++) {
 		RT_TRY(ps_backup_verify(generation, i, info));
 		pass->sound++;

@@ -19,7 +19,7 @@ void tr_backup_add_position(struct pr_buffer *text, const uint64_t *offsets, uin
 /* Returns the exit code for `err`, and prints the error unless it is RT_OK. */
 enum tr_exit tr_backup_end(rt_err err, const struct rt_errinfo *info);
 /* Returns the absolute path of a backup, which is either `out` or `word` itself. Prints an error
- * and returns NULL if `word` does not mean a local path, such as s3://bucket. */
+ * and returns NULL if `word` means neither a local path nor a bucket, such as host:path. */
 const char *tr_backup_path(const char *word, char out[PATH_MAX]);
 /* Prints a warning on standard error if creating the path would also create its parent
  * directory. */

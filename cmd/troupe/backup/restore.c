@@ -188,10 +188,19 @@ static rt_err restore_open(const struct tr_options *options, const char *path,
 			     info) != RT_OK) {
 		return rt_errinfo_wrap(info, RT_E_INVAL, "--data");
 	}
+	struct ps_backup_masters masters;
+	RT_TRY(ps_backup_read_masters(options->backup.master_key, &masters, info));
 	RT_TRY(ps_backup_open(path,
 		number > 0 && number < UINT32_MAX ? (uint32_t)number : UINT32_MAX, out_backup,
 		info));
+	RT_TRY(ps_backup_pin(*out_backup, info));
 	const struct ps_backup_part *last = ps_backup_last(*out_backup);
+	if (number != 0 && number < last->number && last->traits.merged_from != 0) {
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"--backup: %" PRIu64
+			" has been merged into %s; choose %u or %u, or a time with --at",
+			number, last->path, last->traits.merged_from - 1, last->number);
+	}
 	if (number != 0 && number != last->number) {
 		return rt_errinfo_set(info, RT_E_INVAL,
 			"--backup: %s has the backups %u to %u, found %" PRIu64, path,
@@ -199,7 +208,7 @@ static rt_err restore_open(const struct tr_options *options, const char *path,
 					      : last->generation.first,
 			last->number, number);
 	}
-	RT_TRY(ps_backup_unlock(*out_backup, options->backup.keys, info));
+	RT_TRY(ps_backup_unlock(*out_backup, options->backup.keys, &masters, info));
 	RT_TRY(tr_point_read(*out_backup, options->backup.at, out_point, info));
 	if (whole && out_point->seq != 0) {
 		return rt_errinfo_set(info, RT_E_INVAL,
@@ -224,9 +233,10 @@ enum tr_exit tr_restore(const struct tr_options *options)
 		tr_backup_end(restore_open(options, path, &backup, &point, &info), &info);
 	if (code == TR_DONE && backup != NULL) {
 		struct tr_erasures erasures;
-		tr_erasures_read(&erasures, options, backup, &point);
-		code = (options->backup.only != NULL ? tr_copy_entity : restore_data)(
-			options, backup, &point, &erasures);
+		code = !tr_erasures_read(&erasures, options, backup, &point)
+			       ? TR_UNAVAILABLE
+			       : (options->backup.only != NULL ? tr_copy_entity : restore_data)(
+					 options, backup, &point, &erasures);
 		tr_erasures_done(&erasures);
 	}
 	tr_point_done(&point);

@@ -94,7 +94,8 @@ static rt_err restoring_check_sweeps(const struct tr_restoring *restoring)
 			return rt_errinfo_set(restoring->info, RT_E_INVAL,
 				"a later sweep, at %u:%" PRIu64
 				", had removed records of this point before they were backed up; "
-				"choose a later --at, or an earlier set with --backup, or "
+				"choose a later --at, or an earlier set with --backup and its last "
+				"number in `troupe backup list`, or "
 				"restore without them with --accept-loss",
 				i, restoring->needs[i]);
 		}

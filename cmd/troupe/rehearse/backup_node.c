@@ -37,15 +37,20 @@ bool tr_backup_node_start(struct tr_rehearsal *rehearsal, char out_url[TR_SOCKET
 	tr_child_find_trouped(NULL, trouped, sizeof(trouped));
 	snprintf(out_url, sizeof(peers), "ipc://%s/node", rehearsal->sockets);
 	snprintf(peers, sizeof(peers), "ipc://%s/peers", rehearsal->sockets);
-	const char *backup = rehearsal->options->rehearse.backup,
-		   *keys = rehearsal->options->backup.keys;
-	const char *const plain[] = {
-		rehearsal->self, "restore", "--data", rehearsal->data, "--", backup, NULL};
-	const char *const encrypted[] = {rehearsal->self, "restore", "--data", rehearsal->data,
-		"--keys", keys, "--", backup, NULL};
+	const struct tr_options *options = rehearsal->options;
+	const char *const pairs[][2] = {{"--data", rehearsal->data},
+		{"--keys", options->backup.keys}, {"--master-key", options->backup.master_key},
+		{"--", options->rehearse.backup}};
+	const char *restore[11] = {rehearsal->self, "restore"};
+	for (size_t i = 0, count = 2; i < sizeof(pairs) / sizeof(pairs[0]); i++) {
+		if (pairs[i][1] != NULL) {
+			restore[count++] = pairs[i][0];
+			restore[count++] = pairs[i][1];
+		}
+	}
 	const char *const node[] = {trouped, "--data", rehearsal->data, "--rpc", out_url,
 		"--cluster", peers, "--http", "none", "--examples", "no", NULL};
-	return restored_run(rehearsal, keys != NULL ? encrypted : plain, "troupe restore") &&
+	return restored_run(rehearsal, restore, "troupe restore") &&
 	       restored_run(rehearsal, node, trouped);
 }
 

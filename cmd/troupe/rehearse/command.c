@@ -56,6 +56,8 @@ static bool rehearse_check_options(struct tr_rehearsal *rehearsal, struct sample
 							 : "--context");
 	} else if (options->backup.keys != NULL && options->rehearse.backup == NULL) {
 		tr_rehearsal_fail(rehearsal, TR_USAGE, "--keys needs --backup");
+	} else if (options->backup.master_key != NULL && options->rehearse.backup == NULL) {
+		tr_rehearsal_fail(rehearsal, TR_USAGE, "--master-key needs --backup");
 	}
 	return rehearsal->failure == TR_DONE;
 }

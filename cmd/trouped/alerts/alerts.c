@@ -106,6 +106,7 @@ static void alerts_gather(struct td_alerts *alerts, json_t *status, struct td_al
 	pr_buffer_add(fields, alerts->peers.data, alerts->peers.size);
 	uv_mutex_unlock(&alerts->thread.lock);
 	td_last_backup_print(&alerts->last_backup, fields);
+	td_last_backup_check(&alerts->last_backup, all);
 	if (alerts->options.consumers != NULL) {
 		alerts_add_consumers(alerts->options.consumers, status, all, fields);
 	}
@@ -260,6 +261,7 @@ static void alerts_log_all(struct td_alerts *alerts, const struct td_alert_list 
 {
 	struct td_alert_list all = {0};
 	td_alert_list_add_all(&all, lasting);
+	td_last_backup_check(&alerts->last_backup, &all);
 	if (alerts->options.consumers != NULL) {
 		json_t *list = td_consumers_list(alerts->options.consumers, NULL);
 		td_worker_rules_check_consumers(list, &all);

@@ -46,6 +46,7 @@ enum td_alert_kind {
 	TD_CLOCK_OFF,
 	TD_VERSIONS_DIFFER,
 	TD_CATALOG_FILLING,
+	TD_BACKUP_STALLED,
 	TD_ALERT_KINDS
 };
 /* Each kind's name in the status and the metrics, such as "majority_lost". */

@@ -80,6 +80,7 @@ static const struct {
 	{"clock_off", NULL, AC_MAY_STATUS},
 	{"versions_differ", NULL, AC_MAY_STATUS},
 	{"catalog_filling", NULL, AC_MAY_STATUS},
+	{"backup_stalled", NULL, AC_MAY_STATUS},
 	{"workers_saturated", NULL, AC_MAY_STATUS},
 	{"calls_unserved", "Calls wait or fail, since no connected worker can read them",
 		AC_MAY_EVENTS},

@@ -85,7 +85,8 @@ static rt_err verify_all(struct bed *bed, uint32_t *out_parts)
 {
 	struct ps_backup *backup = NULL;
 	rt_err err = ps_backup_open(bed->path, UINT32_MAX, &backup, &bed->info);
-	err = err == RT_OK ? ps_backup_unlock(backup, bed->plan.keys, &bed->info) : err;
+	err = err == RT_OK ? ps_backup_unlock(backup, bed->plan.keys, bed->plan.masters, &bed->info)
+			   : err;
 	for (uint32_t i = 0; err == RT_OK && i < backup->part_count; i++) {
 		err = ps_backup_verify(backup, i, &bed->info);
 		*out_parts = i + 1;
@@ -112,7 +113,7 @@ static void what_was_added_comes_back_from_any_offset(void **state)
 		add_part(bed);
 	}
 	assert_err(ps_backup_open(bed->path, UINT32_MAX, &backup, NULL), RT_OK);
-	assert_err(ps_backup_unlock(backup, bed->plan.keys, NULL), RT_OK);
+	assert_err(ps_backup_unlock(backup, bed->plan.keys, bed->plan.masters, NULL), RT_OK);
 	assert_string_equal(backup->cluster, CLUSTER);
 	assert_int_equal(backup->parts[1].time_ms, 77);
 	assert_int_equal(backup->parts[1].records, 20);
