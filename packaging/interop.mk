@@ -5,7 +5,7 @@ INTEROP := build/interop
 GO_ENV  := GOPATH=$(CURDIR)/$(INTEROP)/go GOCACHE=$(CURDIR)/$(INTEROP)/go-cache GOFLAGS=-modcacherw
 
 .PHONY: interop
-interop: sdk interop-metrics interop-kafka interop-history
+interop: sdk interop-metrics interop-kafka interop-history interop-bucket
 	$(Q)$(MAKE) --no-print-directory V=release all
 	$(Q)[ -x $(INTEROP)/venv/bin/python ] || python3 -m venv $(INTEROP)/venv
 	$(Q)$(INTEROP)/venv/bin/pip install --quiet --disable-pip-version-check pynng==0.9.0
@@ -23,6 +23,18 @@ interop: sdk interop-metrics interop-kafka interop-history
 	$(Q)python3 tests/interop/express.py
 	$(Q)$(PYTHON) tests/interop/missed_changes.py
 	$(Q)$(PYTHON) tests/interop/pekko_import.py
+
+# Backups against a real S3 server. WEED=program uses that SeaweedFS instead of conda-forge's.
+WEED ?= $(CURDIR)/$(INTEROP)/seaweedfs/bin/weed
+.PHONY: interop-bucket
+interop-bucket:
+	$(Q)$(MAKE) --no-print-directory V=release all
+	$(Q)[ -x $(WEED) ] || ! command -v micromamba > /dev/null || \
+	  micromamba create -q -y -p $(CURDIR)/$(INTEROP)/seaweedfs -c conda-forge seaweedfs=4.18
+	$(Q)if [ -x $(WEED) ]; then export WEED=$(WEED); \
+	  $(PYTHON) tests/integration/backup_bucket.py && $(PYTHON) tests/integration/backup_follow.py && \
+	  $(PYTHON) tests/interop/bucket.py loss; \
+	else echo "SeaweedFS: skipped, no micromamba and no WEED"; fi
 
 # Porcupine, a public checker of linearizability, judges calls to a cluster with sick nodes. It needs a Go compiler.
 .PHONY: interop-history

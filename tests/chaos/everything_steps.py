@@ -5,8 +5,11 @@ import os
 import re
 import secrets
 import shutil
+from unittest import mock
 
 from everything_world import BANK, DONE, Name, Wallet, World, run_troupe
+from backup_follow import Follower
+from s3_server import S3
 from troupe import NotFound, Refused
 
 STEPS = {}  # each name, with how often it is drawn, and how many numbers it takes
@@ -20,6 +23,8 @@ def step(weight):
 
 
 class Steps(World):
+    follower = None  # the continuous backup of the current history
+
     def choose(self, type, number):
         ids = [id for id in self.live(type) if id != BANK]
         return ids[number % len(ids)] if ids else self.open()
@@ -259,8 +264,27 @@ class Steps(World):
     @step(2)
     def backup(self):
         self.note_moment()
-        self.call("backup", self.backups, "--keep", "3000d")
+        if self.follower:
+            self.follow()
+        else:
+            self.call("backup", self.backups, "--keep", "3000d")
         self.backed_up = list(self.moments), self.rules
+
+    @step(1)
+    def follow(self):
+        """Begins a continuous backup to a bucket, or kills it and starts it again."""
+        if self.follower:
+            self.follower.last()  # It must have outlived all steps since its start.
+            self.follower.kill()
+            self.follower.wait()
+            self.wait("the bucket has served the killed backup", lambda: not self.s3.connections)
+        else:
+            self.s3 = self.enterContext(S3(in_memory=True))
+            self.enterContext(mock.patch.dict(os.environ, self.s3.environment()))
+            self.backups, self.moments = f"s3://{self.s3.bucket}/shop", []
+        self.follower = self.enterContext(Follower(self.backups, "--keep", "3000d", "--interval", "100ms", "--timeout",
+                                                   str(self.patience), env={**os.environ, "TROUPE_URL": self.url}))
+        self.wait("the continuous backup has caught up", self.follower.last)
 
     @step(1)
     def copy(self):
@@ -276,6 +300,9 @@ class Steps(World):
     def lose_cluster(self, survivor=None):
         self.check_deliveries()
         self.stop_programs()
+        if self.follower:
+            self.follower.stop()
+            self.follower = None
         for node in self.nodes:
             node.kill9()
         self.check_kinds(self.nodes[0])
@@ -301,7 +328,7 @@ class Steps(World):
     @step(1)
     def restore(self, age):
         """Goes back to the last backup or, if `age` is odd, to a moment before it."""
-        if self.backed_up is None:
+        if self.backed_up is None or self.follower:
             self.backup()
         moments, self.rules = self.backed_up
         first, moment = self.nodes[0], moments[-1 - age % len(moments)]

@@ -17,6 +17,10 @@ class Once(Steps):
         self.finish()
         self.assertIn("field worth of wallet/bank", self.nodes[0].log())
 
+    def test_a_continuous_backup_restores_through_an_erasure_and_a_sweep(self):
+        steps = "open, follow, note 0, pay 0 0, open, erase 0, delete 1, sweep, kill_node 0, copy, restore 5"
+        self.assertIsNone(play(steps.split(", "), 1)[0])
+
     def test_a_recovery_refunds_no_transfer_to_an_account_that_was_swept(self):
         self.begin(3)
         self.open()
