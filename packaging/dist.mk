@@ -18,7 +18,7 @@ dist:
 
 # Remove build/sysroot to get Debian's latest fixes.
 .PRECIOUS: build/sysroot/%/complete
-build/sysroot/%/complete: packaging/dist/sysroot.sh
+build/sysroot/%/complete: packaging/dist/sysroot.sh packaging/deps.txt
 	$(Q)sh $< $* $(@D)
 
 # The search path is DT_RPATH, which the libraries inherit from the program and which LD_LIBRARY_PATH
@@ -33,7 +33,7 @@ dist-programs-%: build/sysroot/%/complete FORCE
 ifdef PORTABLE
 $(B)/cmd/trouped/trouped $(B)/cmd/troupe/troupe: $(B)/packaging/dist/old_glibc.o
 ALL_LDFLAGS += -Wl,--disable-new-dtags,-rpath,'$$ORIGIN/../lib' \
-	-Wl,--export-dynamic-symbol=arc4random,--export-dynamic-symbol=_dl_find_object
+	-Wl,--export-dynamic-symbol='arc4random*',--export-dynamic-symbol=_dl_find_object
 endif
 
 # DIST_ARGS=Python or Archive.test_... runs a part.

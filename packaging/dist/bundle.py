@@ -9,7 +9,7 @@ from pathlib import Path
 MACHINES = {"amd64": "x86_64", "arm64": "aarch64"}
 # old_glibc.c defines what the libraries need beyond this minor version of glibc 2.
 GLIBC_FLOOR = 34
-OLD_GLIBC_SYMBOLS = {"arc4random", "_dl_find_object"}
+OLD_GLIBC_SYMBOLS = {"arc4random", "arc4random_buf", "_dl_find_object"}
 LOADED_LATER = {"trouped": ["librdkafka.so.1"]}  # with dlopen
 
 
@@ -51,8 +51,8 @@ class Sysroot:
             "Troupe's licence is in troupe.txt. This download also has files of the Debian 12 packages below.\n"
             "PACKAGE.txt has each one's copyright and licence, and common-licenses/ the texts that those refer to.\n"
             "`apt-get source SOURCE` fetches the source code, and https://snapshot.debian.org/ keeps old versions.\n"
-            "The libraries are linked dynamically, and you may replace them. In libstdc++ and libgcc_s, Troupe's\n"
-            "packaging/dist/bundle.py has removed the glibc version from one imported symbol each.\n\n"
+            "The libraries are linked dynamically, and you may replace them. In libstdc++, libgcc_s and libexpat,\n"
+            "Troupe's packaging/dist/bundle.py has removed the glibc version from one imported symbol each.\n\n"
             f"{'PACKAGE':20} {'VERSION':30} SOURCE\n" + "".join(rows))
 
 
@@ -72,7 +72,7 @@ def needed_glibc(path: Path) -> int:
 def lower_glibc(path: Path) -> None:
     """Makes a library import the symbols of old_glibc.c without a version, and drops its need for those versions.
 
-    A library that imports any other symbol from beyond GLIBC_FLOOR is left as it is, and raises the platform tag.
+    A library that imports any other symbol from beyond GLIBC_FLOOR is left as it is, and fails the build.
     """
     imports = re.findall(r"(?m)^ *(\d+):.* UND (\w+)@GLIBC_2\.(\d+)", output("readelf", "--dyn-syms", "--wide", path))
     too_new = {name: int(index) for index, name, minor in imports if int(minor) > GLIBC_FLOOR}
@@ -118,4 +118,7 @@ class Bundle:
                     files.append(target)
                     self.packages.add(package)
         self.glibc_minor = max(map(needed_glibc, files))
+        if self.glibc_minor > GLIBC_FLOOR:
+            raise SystemExit(f"make dist: {max(files, key=needed_glibc).name} needs glibc 2.{self.glibc_minor}; "
+                             "add what it imports to packaging/dist/old_glibc.c")
         sysroot.write_licenses(self.packages, directory / "licenses")

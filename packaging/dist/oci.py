@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from bundle import Bundle, Sysroot, output
+from sbom import write_sbom, write_status
 
 USER = 7470
 USER_DIRECTORIES = ("data", "run/troupe")
@@ -30,7 +31,7 @@ CONFIG = {
 }
 
 
-def fill_root(sysroot: Sysroot, bundle: Bundle, root: Path) -> None:
+def fill_root(sysroot: Sysroot, bundle: Bundle, version: str, root: Path) -> None:
     def place(path: str) -> Path:
         (root / path).parent.mkdir(parents=True, exist_ok=True)
         return root / path
@@ -42,8 +43,10 @@ def fill_root(sysroot: Sysroot, bundle: Bundle, root: Path) -> None:
     shutil.copytree(sysroot.root / "usr/share/zoneinfo", place("usr/share/zoneinfo"), symlinks=True,
                     ignore=shutil.ignore_patterns("right", "posix", "localtime"))
     shutil.copytree(bundle.directory, place("opt/troupe"), ignore=shutil.ignore_patterns("licenses"))
-    sysroot.write_licenses({*bundle.packages, "libc6", "busybox", "tini", "tzdata", "ca-certificates"},
-                           root / "opt/troupe/licenses")
+    packages = {*bundle.packages, "libc6", "busybox", "tini", "tzdata", "ca-certificates"}
+    sysroot.write_licenses(packages, root / "opt/troupe/licenses")
+    write_sbom(sysroot, packages, version, root / "opt/troupe")
+    write_status(sysroot, packages, root)
     shutil.copy("packaging/container/troupe-member", place("usr/local/bin/troupe-member"))
     certificates = sorted((sysroot.root / "usr/share/ca-certificates/mozilla").iterdir())
     texts = {
@@ -75,7 +78,7 @@ def set_owner(entry: tarfile.TarInfo) -> tarfile.TarInfo:
 
 
 def write_image(sysroot: Sysroot, bundle: Bundle, version: str, scratch: Path, target: Path) -> None:
-    fill_root(sysroot, bundle, scratch / "root")
+    fill_root(sysroot, bundle, version, scratch / "root")
     layer = io.BytesIO()
     with tarfile.open(fileobj=layer, mode="w") as tar:
         for path in sorted((scratch / "root").iterdir()):

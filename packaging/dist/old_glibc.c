@@ -1,7 +1,7 @@
 /*
- * old_glibc.c - the two functions that Debian 12's libstdc++ and libgcc_s need beyond glibc 2.34.
+ * old_glibc.c - what Debian 12's libstdc++, libgcc_s and libexpat need beyond glibc 2.34.
  *
- * The programs of `make dist` export these, and bundle.py makes the two libraries ask for them
+ * The programs of `make dist` export these, and bundle.py makes the libraries ask for them
  * without a version. They are used with every glibc, so all systems run the code that was tested.
  */
 #include <dlfcn.h>
@@ -12,14 +12,21 @@
 #include <stdlib.h>
 #include <sys/random.h>
 
+void arc4random_buf(void *buf, size_t size)
+{
+	for (size_t done = 0; done < size;) {
+		const ssize_t got = getrandom((uint8_t *)buf + done, size - done, 0);
+		if (got < 0 && errno != EINTR) {
+			abort();
+		}
+		done += got > 0 ? (size_t)got : 0;
+	}
+}
+
 uint32_t arc4random(void)
 {
 	uint32_t value;
-	while (getrandom(&value, sizeof(value), 0) != (ssize_t)sizeof(value)) {
-		if (errno != EINTR) {
-			abort();
-		}
-	}
+	arc4random_buf(&value, sizeof(value));
 	return value;
 }
 

@@ -12,6 +12,7 @@ from pathlib import Path
 
 from bundle import Bundle, Sysroot, output
 from oci import write_image
+from sbom import write_sbom, write_status
 
 sys.path.append("sdk/python")
 from build_backend import add_native  # noqa: E402
@@ -31,6 +32,7 @@ def write_tarball(directory: Path, target: Path) -> None:
 
 def write_archive(sysroot: Sysroot, bundle: Bundle, directory: Path, target: Path) -> None:
     shutil.copytree(bundle.directory, directory)
+    write_status(sysroot, bundle.packages, directory)
     shutil.copytree("proto/include", directory / "include")
     shutil.copy(f"build/dist-{sysroot.arch}/gen/proto/troupe.pb-c.h", directory / "include/troupe")
     for page in Path("docs/man").glob("*.[14-8]"):
@@ -57,6 +59,7 @@ def write_npm_tarball(sysroot: Sysroot, bundle: Bundle, sdk: Path, scratch: Path
 def write_downloads(version: str, arch: str, scratch: Path) -> None:
     sysroot = Sysroot(arch)
     bundle = Bundle(sysroot, scratch / "bundle")
+    write_sbom(sysroot, bundle.packages, version, bundle.directory)
     name = f"troupe-{version}-linux-{sysroot.machine}"
     write_archive(sysroot, bundle, scratch / name, DIST / f"{name}.tar.gz")
     add_native(Path(f"build/sdk/troupe_runtime-{version}-py3-none-any.whl"), bundle.directory,

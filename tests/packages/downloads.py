@@ -53,6 +53,8 @@ class OciImage(containers.Containers):
         for package in ("libc6", "busybox", "libgnutls30", "libstdc++6"):
             run("grep", "-q", "^%s .*=" % package, root + "/opt/troupe/licenses/README.txt")
             self.assertTrue(os.path.isfile(root + "/opt/troupe/licenses/%s.txt" % package))
+            run("grep", "-qF", '"name": "%s"' % package, root + "/opt/troupe/sbom.cdx.json")
+            run("grep", "-q", "^Version: ", root + "/var/lib/dpkg/status.d/" + package)
 
     def test_each_image_is_read_as_oci_and_as_docker_archive(self) -> None:
         for machine, arch in ARCHS.items():
