@@ -423,7 +423,7 @@ void ps_storage_abandon(struct ps_backup *backup)
 	struct ps_storage *storage = backup->files->storage;
 	ps_upload_free(storage->upload);
 	storage->upload = NULL;
-	if (storage->write_fd >= 0) {
+	if (storage->write_fd >= 0 && backup->files->next.path != NULL) {
 		/* A failure is harmless, because readers ignore an unfinished part. */
 		const bool gone =
 			backup->is_dir

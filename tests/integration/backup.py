@@ -413,6 +413,13 @@ class Files(Case):
         self.assertEqual(self.balance(self.restored(*keys, "--backup", "2")[0], "alice"), 500)
         self.assertEqual(self.balance(self.restored(*keys)[0], "alice"), 507)
 
+    def test_a_full_copy_and_a_merged_file_of_format_3_are_restored(self) -> None:
+        """The files are never written again."""
+        self.open()
+        fixture = os.path.join(ROOT, "tests", "fixtures", "backups", "format-3")
+        self.place = fixture + "/shop"
+        self.assertEqual(self.balance(self.restored("--master-key", fixture + "/master.key")[0], "alice"), 507)
+
     @unittest.skipUnless(os.geteuid() == 0, "only root writes into the folders of others")
     def test_root_is_told_whose_data_it_has_made(self) -> None:
         self.open()

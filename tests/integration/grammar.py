@@ -307,7 +307,11 @@ class Examples(Shell):
         self.all_of("backup list", "backup verify", "backup expired")
         self.example("restore")
         shutil.rmtree(self.path("restored"))
-        self.all_of("restore", "backup")
+        self.all_of("restore")
+        self.example("backup")
+        self.ours["s3://acme/shop"] = "backup/followed"  # backup_follow.py has a bucket.
+        self.write("backup.key", "5a" * 32)
+        self.endless("backup", "encrypted")
 
     def removing(self) -> None:
         self.send("customer/42", "Register", name="Ann")

@@ -145,7 +145,7 @@ SMOKE = ["tests/integration/%s.py" % name for name in """
     streams""".split()] + ["tests/client/test_codec.py"]
 # Scripts that take a minute start first, so that none of them runs alone at the end.
 LONG = (r"manuals|cluster|projections|bank|test_rig|load|notes|calc\.|sdk_|consumers|rehearsal|remov|erasing|pages|"
-        r"routing|stored_state|sick_|damage_")
+        r"routing|stored_state|sick_|damage_|backup_")
 
 
 def stage_smoke(driver):

@@ -63,9 +63,9 @@ static char *keep_resolve(const char *path)
 	return resolved;
 }
 
-static bool keep_is_inside(const char *path, const char *dir)
+static bool keep_is_inside(const char *key, const char *path)
 {
-	char *inner = keep_resolve(path), *outer = keep_resolve(dir);
+	char *inner = keep_resolve(key), *outer = keep_resolve(path);
 	const size_t size = strlen(outer);
 	const bool inside =
 		strncmp(inner, outer, size) == 0 && (inner[size] == '/' || inner[size] == '\0');
