@@ -91,7 +91,7 @@ static rt_err upload_part(struct ps_upload *upload, uint32_t number, const struc
 	const struct ps_request request = {.method = "PUT",
 		.name = upload->name,
 		.query = query,
-		.patient = number > 2,
+		.patient = upload->number > 2,
 		.body = rt_bytes_of(part->data, part->size)};
 	const rt_err err = ps_bucket_call(upload->bucket, &request, info);
 	free(query);
