@@ -9,8 +9,10 @@ from unittest import mock
 
 from everything_world import BANK, DONE, Name, Wallet, World, run_troupe
 from backup_follow import Follower
+from cluster import SHARDS
 from s3_server import S3
 from troupe import NotFound, Refused
+from troupe_client import fields
 
 STEPS = {}  # each name, with how often it is drawn, and how many numbers it takes
 
@@ -127,6 +129,11 @@ class Steps(World):
         """The daily sweep then runs beside the next steps."""
         self.owe()
         self.set_clock(self.days_ahead + (1, 2, 9, 36)[number % 4])
+        # For up to a second, the last readings of its peers outvote a node's clock. Moments must be in cluster time.
+        leapt_ms = self.now_ms()
+        self.wait("all leaders have the new time", lambda: all(
+            dict(fields(self.wire.query("$log", str(log), "End", json=False).payload)).get(4, 0) >= leapt_ms
+            for log in ("meta", *range(SHARDS))))
 
     # ---- removal
 

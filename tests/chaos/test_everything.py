@@ -21,6 +21,9 @@ class Once(Steps):
         steps = "open, follow, note 0, pay 0 0, open, erase 0, delete 1, sweep, kill_node 0, copy, restore 5"
         self.assertIsNone(play(steps.split(", "), 1)[0])
 
+    def test_a_moment_right_after_a_leap_of_the_clocks_is_restored(self):
+        self.assertIsNone(play(["mail 11 8", "days 8", "rename 4", "pay 1 4", "restore 1"], 3)[0])
+
     def test_a_recovery_refunds_no_transfer_to_an_account_that_was_swept(self):
         self.begin(3)
         self.open()
