@@ -10,10 +10,11 @@
 
 #include "actors/call/call.h"
 
-#define SH_LOG_TYPE "$log"
-#define SH_LOG_META "meta" /* the id that selects the log of the meta group */
-#define SH_LOG_END  "End"
-#define SH_LOG_READ "Read"
+#define SH_LOG_TYPE  "$log"
+#define SH_LOG_META  "meta" /* the id that selects the log of the meta group */
+#define SH_LOG_END   "End"
+#define SH_LOG_READ  "Read"
+#define SH_LOG_AGAIN "\x08\x01" /* the message AskEnd, with `again` set */
 
 /* Parses a log's id: a shard number, or "meta", which gives shard_count. Returns a number above
  * shard_count if there is no such log. */

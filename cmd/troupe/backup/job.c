@@ -33,14 +33,13 @@
 static struct troupe_call backup_job_call(
 	const struct tr_backup_job *job, uint32_t log, char id[16])
 {
-	static const uint8_t again[] = {0x08, 0x01}; /* the message AskEnd, with `again` set */
 	snprintf(id, 16, "%u", log);
 	return (struct troupe_call){.kind = TROUPE_QUERY,
 		.type = SH_LOG_TYPE,
 		.id = log > 0 && log == job->shards ? SH_LOG_META : id,
 		.name = SH_LOG_END,
-		.payload = again,
-		.payload_size = job->is_audited ? sizeof(again) : 0,
+		.payload = SH_LOG_AGAIN,
+		.payload_size = job->is_audited ? strlen(SH_LOG_AGAIN) : 0,
 		.expected = -1};
 }
 

@@ -305,7 +305,7 @@ static bool audit_is_incomplete(const struct ac_call *call)
 
 /* A copy, an import and a backup each consist of many calls. Only the first is audited, because the
  * others would flood the audit log. An import begins each type with an empty call, and a backup
- * begins with one too. */
+ * marks its later calls. */
 bool td_audit_applies(const struct ac_call *call)
 {
 	const struct pr_call *in = &call->in;
@@ -316,7 +316,7 @@ bool td_audit_applies(const struct ac_call *call)
 	case AC_OP_IMPORT_REACT:
 		return in->payload.size == 0 && in->expected == 0;
 	case AC_OP_LOG_END:
-		return rt_bytes_is(in->id, SH_LOG_META) && in->payload.size == 0;
+		return rt_bytes_is(in->id, SH_LOG_META) && !rt_bytes_is(in->payload, SH_LOG_AGAIN);
 	default:
 		return ac_call_has(call, AC_OP_IS_AUDITED);
 	}
