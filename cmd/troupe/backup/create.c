@@ -36,8 +36,8 @@ static rt_err create_lock(struct tr_backup_job *job, struct rt_errinfo *info)
 	if (moved && (!ps_backup_is_dir(job->path) || !ps_exists(job->path))) {
 		return rt_errinfo_set(info, RT_E_NOTFOUND,
 			"%s is not a directory with a backup. If it has a remote copy, fetch the "
-			"newest file from there; "
-			"only if it has none, run the first backup without --moved",
+			"newest file from there; only if it has none, run the first backup "
+			"without --moved",
 			job->path);
 	}
 	if (!moved && !remote) {
@@ -48,8 +48,7 @@ static rt_err create_lock(struct tr_backup_job *job, struct rt_errinfo *info)
 	if (moved && job->backup->part_count == 0) {
 		return rt_errinfo_set(info, RT_E_NOTFOUND,
 			"%s has no backup file: copy the newest one back. Leave out --moved only "
-			"to "
-			"begin a new backup, whose remote copy needs a new place",
+			"to begin a new backup, whose remote copy needs a new place",
 			job->path);
 	}
 	return by_names && !job->retention.full ? ps_backup_confirm(job->backup, true, info)
