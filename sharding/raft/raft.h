@@ -212,7 +212,8 @@ struct sh_raft_peer { /* The leader's view of one member's replication progress.
 	/* Raft's matchIndex and nextIndex; always next > match. */
 	uint64_t match, next;
 	uint64_t heard_at; /* when the peer last responded in this term */
-	/* The newest heartbeat round that the peer confirmed, and when the round began. */
+	/* Responses to heartbeat rounds before `round` are ignored. If `confirmed`, the peer has
+	 * responded to that round, which began at `stamp`. */
 	uint64_t round, stamp;
 	uint64_t install_at; /* when the last INSTALL was sent to the peer */
 	/* For each full group of SH_INFLIGHT_GROUP appends in flight, its last log index. */
@@ -221,8 +222,9 @@ struct sh_raft_peer { /* The leader's view of one member's replication progress.
 	 * was added. */
 	uint8_t group_count, group_messages;
 	uint8_t state;
-	bool probing; /* in state PROBE: a probe is in flight */
-	bool offered; /* an APPEND for this peer waits in the output queue */
+	bool confirmed; /* false for a new peer, and for one whose progress was reset */
+	bool probing;   /* in state PROBE: a probe is in flight */
+	bool offered;   /* an APPEND for this peer waits in the output queue */
 	/* Sending is paused until sh_raft_resume: the peer's next records are not in memory. */
 	bool held;
 	bool behind; /* the peer's last response had SH_FLAG_BEHIND (sh_raft_set_behind) */

@@ -275,7 +275,8 @@ rt_err sh_raft_read_ok(const struct sh_raft *raft, const struct sh_raft_read *re
 	uint64_t rounds[SH_MEMBERS_MAX] = {0};
 	for (int i = 0; i < sh_core_member_count(raft); i++) {
 		const struct sh_raft_peer *peer = &raft->lead.peers[i];
-		rounds[i] = sh_core_is_self(raft, peer) ? raft->round : peer->round;
+		const uint64_t confirmed = peer->confirmed ? peer->round : 0;
+		rounds[i] = sh_core_is_self(raft, peer) ? raft->round : confirmed;
 	}
 	return quorum_value(raft, rounds) >= read->round ? RT_OK : RT_E_AGAIN;
 }

@@ -378,6 +378,7 @@ rt_err sh_core_on_append_result(struct sh_raft *raft, const struct sh_raft_messa
 	peer->behind = (m->flags & SH_FLAG_BEHIND) != 0;
 	peer->listens = (m->flags & SH_FLAG_LISTENS) != 0;
 	peer->round = m->round;
+	peer->confirmed = true;
 	peer->stamp = m->stamp > peer->stamp ? m->stamp : peer->stamp;
 	if ((m->flags & SH_FLAG_REJECT) != 0) {
 		on_reject(raft, peer, m);

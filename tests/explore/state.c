@@ -139,6 +139,7 @@ static void put_peer(struct bytes *b, const struct ex_world *world, const struct
 	put(b, (uint64_t)(peer->state | peer->probing << 2 | peer->offered << 3 | peer->held << 4));
 	put(b, age(node, peer->heard_at, timeout + timeout / 16));
 	put(b, node->raft.round - peer->round);
+	put(b, world->read.node != 0 && peer->confirmed);
 	put(b, world->scenario->one_clock ? age(node, peer->stamp, timeout / 2) : 0);
 	put(b, peer->state == SH_PEER_INSTALL ? age(node, peer->install_at, timeout) : 0);
 	put(b, (uint64_t)(peer->group_count << 4 | peer->group_messages));

@@ -66,6 +66,24 @@ static void answers_to_older_rounds_do_not_count(void **state)
 	bed_free(bed);
 }
 
+/* The report may be older than the read, and its sender may have elected another leader since. */
+static void a_report_of_lost_data_confirms_no_read(void **state)
+{
+	(void)state;
+	struct bed *bed = bed_new("1 2 3");
+	bed_elect(bed, 1);
+	bed_write(bed, 1, 3);
+	bed_isolate(bed, 1);
+	struct sh_raft_read read;
+	assert_err(begin(bed, 1, &read), RT_OK);
+	const struct sh_raft_message report = {
+		.type = SH_MSG_APPEND_RESULT, .from = 3, .to = 1, .term = read.term, .commit = 77};
+	assert_err(sh_raft_recv(bed_raft(bed, 1), bed->now, &report, NULL), RT_OK);
+	assert_true(sh_raft_needs_fence(bed_raft(bed, 1)));
+	assert_err(is_ok(bed, 1, &read), RT_E_AGAIN);
+	bed_free(bed);
+}
+
 static void a_deposed_leader_answers_no_read(void **state)
 {
 	(void)state;
@@ -254,6 +272,7 @@ int main(int argc, char **argv)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_read_waits_for_a_round_that_began_after_it),
 		cmocka_unit_test(answers_to_older_rounds_do_not_count),
+		cmocka_unit_test(a_report_of_lost_data_confirms_no_read),
 		cmocka_unit_test(a_deposed_leader_answers_no_read),
 		cmocka_unit_test(a_read_does_not_outlive_its_term),
 		cmocka_unit_test(a_new_leader_answers_nothing_before_its_first_entry_is_committed),
