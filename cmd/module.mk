@@ -2,7 +2,7 @@
 # from here but tests, which are linked with it like with any module.
 cmd_SRCS := $(filter-out %/main.c cmd/commit.c $(examples_SRCS),$(call sources_in,cmd sdk/c))
 cmd_PROTOS := sdk/c/queue/queue.proto
-cmd_LIBS := -lunistring -lhttp_parser -lz
+cmd_LIBS := -lunistring -lhttp_parser -lcjose -lz
 
 PROGRAMS += cmd/trouped/trouped
 cmd/trouped/trouped_SRCS := cmd/trouped/main.c cmd/commit.c
@@ -15,7 +15,7 @@ cmd/trouped/trouped_LDFLAGS += $(if $(filter debug,$(V)),-fuse-ld=bfd)
 
 PROGRAMS += cmd/troupe/troupe
 cmd/troupe/troupe_SRCS := cmd/troupe/main.c cmd/commit.c
-cmd/troupe/troupe_LIBS := -lunistring
+cmd/troupe/troupe_LIBS := -lunistring -lcjose
 # `troupe work` loads the same modules. It links the built-in applications, and so all that modules call.
 cmd/troupe/troupe_LDFLAGS := $(cmd/trouped/trouped_LDFLAGS)
 # Only libraries call assert_handler.c, so the linker would leave it out.

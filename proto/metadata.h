@@ -18,6 +18,8 @@
 /* The prefix of every error about a call's metadata. It differs from "field metadata: ", which
  * would be an error about a payload's field of that name. */
 #define PR_METADATA_ERROR    "metadata: "
+/* The key in which the node names the sender of a command that came with a JWT, as ISSUER/ID. */
+#define PR_METADATA_SUBJECT  "troupe.subject"
 
 struct pr_metadata {
 	uint32_t count;

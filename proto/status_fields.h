@@ -35,7 +35,8 @@ struct pr_status_fields {
 	char diverged, divergences;
 	/* Field names inside the status's JSON members memory, backup, tls, tokens and traces */
 	char residentBytes, budgetBytes, limitBytes, budgets, lastMs, fingerprint, expiresMs,
-		expiring, renewalError, lenient, expiringSoon, expired, sent, dropped, failing;
+		expiring, renewalError, lenient, expiringSoon, expired, issuers, sent, dropped,
+		failing;
 	/* scrub */
 	char scrub, running, percent, passes, findings, lastFinding, skipped, overdue;
 	/* effects */

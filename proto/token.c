@@ -19,7 +19,7 @@ void pr_token_make(char out[PR_TOKEN_CHARS + 1])
 	*rt_put_hex(out + PREFIX_CHARS, rt_bytes_of(entropy, sizeof(entropy))) = '\0';
 }
 
-static struct rt_bytes token_bare(struct rt_bytes text)
+struct rt_bytes pr_token_bare(struct rt_bytes text)
 {
 	const size_t word = sizeof("bearer") - 1;
 	text = rt_text_unquote(rt_text_strip_bom(text));
@@ -32,7 +32,24 @@ static struct rt_bytes token_bare(struct rt_bytes text)
 
 bool pr_token_is_meant(struct rt_bytes text)
 {
-	return rt_text_begins(token_bare(text), PR_TOKEN_PREFIX);
+	return rt_text_begins(pr_token_bare(text), PR_TOKEN_PREFIX);
+}
+
+bool pr_jwt_is_meant(struct rt_bytes text)
+{
+	return rt_bytes_has_prefix(text, "ey") || rt_bytes_has_prefix(text, "ew");
+}
+
+bool pr_jwt_is_wellformed(struct rt_bytes text)
+{
+	size_t dots = 0;
+	bool good = pr_jwt_is_meant(text) && text.size <= PR_JWT_MAX;
+	for (size_t i = 0; good && i < text.size; i++) {
+		const uint8_t sign = text.data[i];
+		dots += sign == '.';
+		good = (sign < 0x80 && isalnum(sign)) || sign == '.' || sign == '-' || sign == '_';
+	}
+	return good && dots == 2;
 }
 
 char *pr_token_find(const char *text, size_t digits)
@@ -51,7 +68,7 @@ const char *pr_token_read(struct rt_bytes text, char out[PR_TOKEN_CHARS + 1])
 	if (rt_text_encoding(text) != RT_TEXT_NOT_UTF16) {
 		return "the token is saved as UTF-16; save it as UTF-8";
 	}
-	text = token_bare(text);
+	text = pr_token_bare(text);
 	if (!rt_text_begins(text, PR_TOKEN_PREFIX)) {
 		return text.size == 0 ? "the token is empty"
 				      : "a token begins with " PR_TOKEN_PREFIX

@@ -24,6 +24,7 @@
 #define PR_TOKEN_AS         "as:"
 /* File name of the local socket, in the directory of a node that requires tokens. */
 #define PR_LOCAL_SOCKET     "local.sock"
+#define PR_JWT_MAX          8000u
 
 void pr_token_make(char out[PR_TOKEN_CHARS + 1]);
 /* Normalizes a token that a user pasted or saved: ignores whitespace, line ends, quotes, a byte
@@ -33,6 +34,12 @@ RT_NODISCARD const char *pr_token_read(struct rt_bytes text, char out[PR_TOKEN_C
 /* Returns true if the text looks like an attempt at a Troupe token, valid or not. Any other text
  * may be a credential of the application itself. */
 bool pr_token_is_meant(struct rt_bytes text);
+/* Removes what pr_token_read ignores around a token. */
+struct rt_bytes pr_token_bare(struct rt_bytes text);
+/* Returns true if the text begins as a JWT does, with the base64 of a JSON object. */
+bool pr_jwt_is_meant(struct rt_bytes text);
+/* Returns true if the text also has three parts in base64url, and at most PR_JWT_MAX bytes. */
+bool pr_jwt_is_wellformed(struct rt_bytes text);
 /* Finds the first token in `text` that has at least `digits` digits. Returns a pointer to its
  * digits, or NULL if there is no such token. */
 char *pr_token_find(const char *text, size_t digits);

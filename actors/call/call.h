@@ -54,7 +54,7 @@ struct ac_call {
 
 	/* Belongs to the daemon's access control while the call counts against a token's limits. */
 	struct {
-		void *principal;
+		void *principal, *stamp;
 		void (*done)(struct ac_call *call);
 		/* Tells the server that a BUSY response was caused by the token's limits. */
 		bool limited;

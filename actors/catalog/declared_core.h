@@ -76,6 +76,7 @@ struct ac_registry {
 	uint32_t application_count;
 	void *modules[AC_TYPES_MAX]; /* handles from dlopen */
 	uint32_t module_count;
+	const char *const *sender_kinds; /* see personal.h */
 };
 
 /* ---- registry.c ---- */

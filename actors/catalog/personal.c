@@ -96,3 +96,17 @@ rt_err ac_registry_add_personal(
 	}
 	return RT_OK;
 }
+
+void ac_registry_set_sender_kinds(struct ac_registry *registry, const char *const *kinds)
+{
+	registry->sender_kinds = kinds;
+}
+
+bool ac_registry_has_sender_kind(const struct ac_registry *registry, struct rt_bytes kind)
+{
+	bool has = false;
+	for (const char *const *at = registry->sender_kinds; at != NULL && *at != NULL; at++) {
+		has = has || rt_bytes_is(kind, *at);
+	}
+	return has;
+}

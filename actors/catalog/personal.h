@@ -36,6 +36,11 @@ static inline bool ac_mark_is_of_metadata(const Troupe__Work__Personal *mark)
 RT_NODISCARD rt_err ac_registry_add_personal(
 	struct ac_registry *registry, const struct troupe_personal *table, struct rt_errinfo *info);
 
+/* Sets the kinds of people whom PR_METADATA_SUBJECT names, which is personal without a marker. The
+ * NULL-terminated list is borrowed, and may be NULL. Call it before the shard threads start. */
+void ac_registry_set_sender_kinds(struct ac_registry *registry, const char *const *kinds);
+bool ac_registry_has_sender_kind(const struct ac_registry *registry, struct rt_bytes kind);
+
 /* Checks type->personal against the type's events, whose messages must be sorted, and fills in
  * versions that were left at 0 (schema_personal.c). */
 RT_NODISCARD rt_err ac_personal_check(Troupe__Work__Type *type, struct rt_errinfo *info);

@@ -16,6 +16,7 @@ struct draft_name {
 	/* the person that `key` names; NULL if `key` names a field */
 	const struct ac_subject *subject;
 	bool is_shown;
+	bool is_only_sender; /* no marked field of the person has been found yet */
 };
 
 struct ac_draft {

@@ -159,8 +159,10 @@ static void draft_note_subject(
 {
 	if (owner->name.size > 0) {
 		struct draft_name *name = ps_pid_table_put(&draft->names, owner->name);
-		name->is_shown =
-			name->subject != NULL ? name->is_shown : !draft_hides_id(draft, mark);
+		name->is_shown = name->subject != NULL && !name->is_only_sender
+					 ? name->is_shown
+					 : !draft_hides_id(draft, mark);
+		name->is_only_sender = false;
 		name->subject = owner;
 	}
 }
@@ -182,6 +184,26 @@ static void draft_erase_value(void *arg, const struct ac_value *value)
 	}
 }
 
+/* The sender's id is the erased value, so the notice for projections does not show it. */
+static void draft_erase_sender(struct ac_draft *draft, const struct ps_record *record)
+{
+	uint32_t index = 0;
+	const struct ac_subject *sender =
+		draft->metadata.count > 0
+			? ac_subjects_find_sender(&draft->plan->subjects, record->metadata, &index)
+			: NULL;
+	if (sender == NULL || !draft_replace_metadata(draft, index)) {
+		return;
+	}
+	(void)ps_pid_table_put(
+		&draft->names, rt_bytes_str(TROUPE_PERSONAL_METADATA "." PR_METADATA_SUBJECT));
+	if (sender->name.size > 0) {
+		struct draft_name *name = ps_pid_table_put(&draft->names, sender->name);
+		name->is_only_sender = name->is_only_sender || name->subject == NULL;
+		name->subject = sender;
+	}
+}
+
 void ac_draft_erase_metadata(struct ac_draft *draft, const struct ps_record *record)
 {
 	for (size_t i = 0; i < draft->personal.count; i++) {
@@ -199,6 +221,7 @@ void ac_draft_erase_metadata(struct ac_draft *draft, const struct ps_record *rec
 			}
 		}
 	}
+	draft_erase_sender(draft, record);
 }
 
 void ac_draft_note_kept_keys(struct ac_draft *draft)

@@ -130,7 +130,10 @@ static bool pending_visit(void *arg, const struct ps_timer_row *row)
 	const struct rt_bytes pid = ac_pending_entity_of(&row->timer);
 	struct rt_bytes type, id;
 	bool holds = false;
-	if (pid.size > 0 && ac_pending_has_values(&plan->subjects.marks, &row->timer)) {
+	if (pid.size > 0 &&
+		ac_subjects_find_sender(&plan->subjects, row->timer.metadata, NULL) != NULL) {
+		holds = true;
+	} else if (pid.size > 0 && ac_pending_has_values(&plan->subjects.marks, &row->timer)) {
 		walk->err = pending_judge(plan, row, &holds);
 	}
 	if (holds && plan->counts.pending++ == 0) {
@@ -161,7 +164,7 @@ rt_err ac_pending_survey(struct ac_plan *plan)
 		return pending_walk_rows(plan, rt_bytes_str(AC_SCHEDULES_PID));
 	}
 	for (size_t cursor = 0; (entity = ps_pid_table_next(&plan->touched, &cursor)) != NULL;) {
-		if ((entity->named != 0 || entity->is_ours) &&
+		if ((entity->named != 0 || entity->is_ours || entity->has_senders_timer) &&
 			!ac_plan_ends_history(plan, entity->pid)) {
 			RT_TRY(pending_walk_rows(plan, entity->pid));
 		}

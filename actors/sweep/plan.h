@@ -70,6 +70,7 @@ struct ac_plan_touched {
 	/* offset of its newest patch for the people or the entity that the request names */
 	uint64_t told;
 	bool is_changed, is_spared;
+	bool has_senders_timer; /* a command of a person to be erased has set one of its timers */
 	/* one of the entity's records that this sweep has found was already changed by an earlier
 	 * patch */
 	bool was_changed;

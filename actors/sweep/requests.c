@@ -150,6 +150,7 @@ static bool requests_check_subjects(const struct ac_registry *registry,
 				i + 1);
 			good = false;
 		} else if (!rt_bytes_equal(kind, checked) &&
+			   !ac_registry_has_sender_kind(registry, kind) &&
 			   !requests_has_kind(&marks, kind, &kinds)) {
 			ac_call_fail(call, BAD,
 				"no field of an event is marked as personal data of a "

@@ -4,6 +4,7 @@
 #include "actors/call/call.h"
 #include "actors/call/copy_command.h"
 #include "actors/call/owners.h"
+#include "proto/metadata.h"
 
 /* Builds a key of the table subjects->by_key from a subject's kind and the hash of its id. That
  * table also has an entry under the kind alone, to show that some subject of this kind is
@@ -90,14 +91,43 @@ bool ac_subjects_have_kind(struct ac_subjects *subjects, const Troupe__Work__Per
 	       ps_pid_table_find(&subjects->by_key, rt_bytes_str(mark->subject)) != NULL;
 }
 
-const struct ac_subject *ac_subjects_find(
-	struct ac_subjects *subjects, const Troupe__Work__Personal *mark, uint64_t id_hash)
+static const struct ac_subject *subjects_find_id(
+	struct ac_subjects *subjects, struct rt_bytes kind, uint64_t id_hash)
 {
-	const struct ac_subject *found = ps_pid_table_find(
-		&subjects->by_key, subjects_key(subjects, rt_bytes_str(mark->subject), id_hash));
+	const struct ac_subject *found =
+		ps_pid_table_find(&subjects->by_key, subjects_key(subjects, kind, id_hash));
 	return found != NULL && subjects->record_ms <= found->until_ms
 		       ? subjects_note(subjects, found)
 		       : NULL;
+}
+
+const struct ac_subject *ac_subjects_find(
+	struct ac_subjects *subjects, const Troupe__Work__Personal *mark, uint64_t id_hash)
+{
+	return subjects_find_id(subjects, rt_bytes_str(mark->subject), id_hash);
+}
+
+const struct ac_subject *ac_subjects_find_sender(
+	struct ac_subjects *subjects, struct rt_bytes metadata, uint32_t *out_index)
+{
+	struct pr_metadata all;
+	/* The deletion of an entity erases only the fields that are marked for that. */
+	if (metadata.size == 0 || subjects->by_key.count == 0 || subjects->marks.only_with_entity ||
+		pr_metadata_parse(metadata, &all, NULL) != RT_OK) {
+		return NULL;
+	}
+	for (uint32_t i = 0; i < all.count; i++) {
+		char text[PR_METADATA_BYTES];
+		struct rt_bytes kind, id;
+		if (rt_bytes_is(all.keys[i], PR_METADATA_SUBJECT) &&
+			ac_subject_split(pr_metadata_string(all.values[i], text), &kind, &id)) {
+			if (out_index != NULL) {
+				*out_index = i;
+			}
+			return subjects_find_id(subjects, kind, ac_id_hash(id));
+		}
+	}
+	return NULL;
 }
 
 /* ---- ids in events ---- */
@@ -204,8 +234,9 @@ bool ac_subjects_are_named(struct ac_subjects *subjects, const struct ps_record 
 	struct rt_bytes name, id, rest = record->events;
 	ac_pid_split(record->pid, &name, &id);
 	const struct ac_marked_type marked = ac_marks_of(&subjects->marks, name);
-	bool named = false, reads = false;
 	subjects->record_ms = ac_copy_written_ms(record);
+	bool named = ac_subjects_find_sender(subjects, record->metadata, NULL) != NULL,
+	     reads = false;
 	for (size_t i = 0; !named && i < marked.personal.count; i++) {
 		const Troupe__Work__Personal *mark = marked.personal.marks[i];
 		if ((subjects_is_new_owner(marked.personal, i) || ac_mark_is_of_metadata(mark)) &&

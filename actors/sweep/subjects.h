@@ -49,6 +49,10 @@ const struct ac_subject *ac_subjects_find(
  * anybody else. */
 bool ac_subjects_read_owner(struct ac_subjects *subjects, const Troupe__Work__Personal *mark,
 	struct ac_fields message, const struct ac_subject **out);
+/* Returns the person to be erased whom the metadata names as a command's sender
+ * (PR_METADATA_SUBJECT), or NULL. Sets *out_index, unless it is NULL, to the index of that key. */
+const struct ac_subject *ac_subjects_find_sender(
+	struct ac_subjects *subjects, struct rt_bytes metadata, uint32_t *out_index);
 /* Returns true if the record names one of the subjects, or if this node cannot tell. */
 bool ac_subjects_are_named(struct ac_subjects *subjects, const struct ps_record *record);
 /* Detects an entity that was copied under a new id, where the original id is that of a person to be

@@ -375,8 +375,14 @@ static void survey_note_old_rows(
 	struct rt_bytes rest = record->timers, packed;
 	struct ps_timer row;
 	plan->has_old_rows = plan->has_old_rows || ac_plan_is_old_step(plan, offset, record);
-	while (!plan->has_old_rows && ps_timers_next(&rest, &packed, &row)) {
-		plan->has_old_rows = ac_pending_may_be_copy(plan, &row);
+	while (ps_timers_next(&rest, &packed, &row)) {
+		/* A command without events names its sender only in the timers that it sets. */
+		if (ac_subjects_find_sender(&plan->subjects, row.metadata, NULL) != NULL) {
+			struct ac_plan_touched *entity =
+				ps_pid_table_put(&plan->touched, record->pid);
+			entity->has_senders_timer = plan->has_old_rows = true;
+		}
+		plan->has_old_rows = plan->has_old_rows || ac_pending_may_be_copy(plan, &row);
 	}
 }
 

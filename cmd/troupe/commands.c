@@ -281,6 +281,13 @@ const struct tr_command tr_commands[] = {
 	{"token revoke", "NAME", "revoke a token on all nodes",
 		"Reads that are waiting with the token end too.\n", "troupe token remove shop\n", 1,
 		1, TR_FLAG_CLIENT, tr_token_revoke},
+	{"login", "[ISSUER]", "log in at one of the cluster's OpenID providers",
+		"Prints an address and a code, which you confirm in any browser. The login is\n"
+		"saved for the context, and renewed as long as the provider allows. Without a\n"
+		"context, the JWT is printed, for TROUPE_TOKEN.\n",
+		"troupe login staff\n", 0, 1, TR_FLAG_CLIENT, tr_login},
+	{"logout", "[CONTEXT]", "remove the saved login of a context",
+		"Your session at the provider goes on.\n", "troupe logout\n", 0, 1, 0, tr_logout},
 	{"whoami", "", "show the name and permissions of your token",
 		"The token comes from --token-file, TROUPE_TOKEN, TROUPE_TOKEN_FILE or the "
 		"context.\n"

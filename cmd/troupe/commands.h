@@ -51,6 +51,8 @@ enum tr_exit tr_context_list(const struct tr_options *options);
 enum tr_exit tr_context_status(const struct tr_options *options);
 /* Runs `context` add, select or remove. */
 enum tr_exit tr_context_change(const struct tr_options *options);
+enum tr_exit tr_login(const struct tr_options *options);
+enum tr_exit tr_logout(const struct tr_options *options);
 enum tr_exit tr_whoami(const struct tr_options *options);
 enum tr_exit tr_audit(const struct tr_options *options);
 enum tr_exit tr_cluster_authority(const struct tr_options *options);

@@ -23,7 +23,8 @@ static const struct help_section {
 	{"Nodes and clusters", {"status", "usage", "cluster", "verify"}},
 	{"Backup, restore and import", {"backup", "restore", "import"}},
 	{"Removing data", {"delete", "erase", "redact", "keep", "sweep"}},
-	{"Connections and access control", {"context", "token", "whoami", "audit"}},
+	{"Connections and access control",
+		{"context", "login", "logout", "token", "whoami", "audit"}},
 	{"Other commands", {"bench", "load", "completion", "version", "help"}},
 };
 

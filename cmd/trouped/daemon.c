@@ -7,6 +7,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "actors/catalog/personal.h"
 #include "actors/system/progress.h"
 #include "cmd/suggest.h"
 #include "cmd/trouped/consumers/consumers.h"
@@ -26,6 +27,7 @@ static rt_err fill_registry(struct td_daemon *server, struct rt_errinfo *info)
 {
 	bool examples = server->config.examples;
 	server->registry = ac_registry_new();
+	ac_registry_set_sender_kinds(server->registry, td_issuers_names(server->issuers));
 	RT_TRY(cmd_applications_add(server->registry, examples, info));
 	RT_TRY(ac_registry_add(server->registry, &sh_cluster_aggregate, info));
 	for (size_t i = 0; i < server->config.modules.count; i++) {
@@ -187,6 +189,7 @@ static rt_err open_auth(struct td_daemon *server, struct rt_errinfo *info)
 			: config->advertise_rpc != NULL ? config->advertise_rpc
 							: config->rpc.items[0],
 		.registry = server->registry,
+		.issuers = server->issuers,
 		.client = client_of(server)};
 	return td_auth_open(&options, &server->auth, info);
 }

@@ -32,6 +32,7 @@ struct td_daemon {
 	struct td_certs *certs;     /* NULL if TLS is off */
 	struct td_traces *traces;   /* NULL if tracing is off */
 	struct td_consumers *consumers;
+	struct td_issuers *issuers; /* set with the config; may be NULL */
 	struct td_auth *auth;
 	struct td_alerts *alerts;
 	struct rt_hostnames own_names; /* the host names in the node's addresses */

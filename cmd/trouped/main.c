@@ -11,6 +11,7 @@
 #include "cmd/trouped/config/security_config.h"
 #include "cmd/trouped/daemon.h"
 #include "cmd/trouped/ephemeral.h"
+#include "cmd/trouped/oidc/issuers.h"
 #include "cmd/trouped/shutdown.h"
 #include "cmd/trouped/startup_banner.h"
 #include "runtime/base/crash.h"
@@ -172,6 +173,9 @@ int main(int argc, char **argv)
 	td_shutdown_remember_start(argv);
 	rt_err err = td_config_read(argc, (const char *const *)argv, &server.config, &info);
 	td_security_hide_secrets(&server.config, argc, argv);
+	if (err == RT_OK && server.config.security.issuers != NULL && !server.config.print_config) {
+		err = td_issuers_load(server.config.security.issuers, &server.issuers, &info);
+	}
 	if (server.config.help) {
 		td_config_help(stdout);
 	} else if (err != RT_OK && server.config.security.exposed) {
@@ -189,6 +193,7 @@ int main(int argc, char **argv)
 	} else {
 		code = daemon_run(&server);
 	}
+	td_issuers_free(server.issuers);
 	td_config_done(&server.config);
 	return code;
 }

@@ -281,3 +281,11 @@ groups:
         annotations:
           summary: "The continuous backup of {{ $labels.job }} has stalled."
           runbook: docs/operate.md#troupebackupstalled
+      - alert: TroupeIssuerUnreachable
+        expr: max by (job) (troupe_trouble{kind="issuer_unreachable"}) == 1
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A node of {{ $labels.job }} cannot get the keys of an OpenID provider."
+          runbook: docs/operate.md#troupeissuerunreachable

@@ -434,6 +434,21 @@ tests:
               summary: "The continuous backup of troupe has stalled."
               runbook: docs/operate.md#troupebackupstalled
 
+  - name: an OpenID provider is down
+    interval: 1m
+    input_series:
+      - series: troupe_trouble{job="troupe",instance="a",kind="issuer_unreachable"}
+        values: 0x5 1x20
+    alert_rule_test:
+      - {alertname: TroupeIssuerUnreachable, eval_time: 7m}
+      - alertname: TroupeIssuerUnreachable
+        eval_time: 9m
+        exp_alerts:
+          - exp_labels: {job: troupe, severity: warning}
+            exp_annotations:
+              summary: "A node of troupe cannot get the keys of an OpenID provider."
+              runbook: docs/operate.md#troupeissuerunreachable
+
   - name: entities stay locked
     interval: 1m
     input_series:

@@ -98,8 +98,8 @@ static bool client_connect(struct troupe_client *client, const char *urls,
 	const struct troupe_credentials *given, struct rt_errinfo *info)
 {
 	const struct troupe_credentials read = {
-		.token = client->token, .ca = given != NULL ? given->ca : NULL};
-	if (pr_credentials_token(given != NULL ? given->token : NULL, client->token, info) !=
+		.token = client->token.text, .ca = given != NULL ? given->ca : NULL};
+	if (pr_token_source_init(&client->token, given != NULL ? given->token : NULL, info) !=
 		RT_OK) {
 		return false;
 	}
@@ -225,7 +225,7 @@ static void client_end(struct troupe_client *client)
 	}
 	pthread_cond_destroy(&client->clock_wake);
 	pthread_mutex_destroy(&client->lock);
-	explicit_bzero(client->token, sizeof(client->token));
+	explicit_bzero(&client->token, sizeof(client->token));
 	explicit_bzero(client->routes.ping, sizeof(client->routes.ping));
 	free(client);
 }

@@ -9,7 +9,8 @@
 #include "runtime/base/hash.h"
 #include "runtime/base/text.h"
 
-#define TOKEN_FILE_MAX 4096u
+#define TOKEN_FILE_MAX 32768u
+#define REREAD_MS      1000u
 #define PEM_FILE_MAX   (4u * 1024u * 1024u)
 
 static bool credentials_have(struct rt_bytes text, const char *part)
@@ -40,7 +41,8 @@ static rt_err credentials_load(struct rt_bytes given, const char *source, size_t
 	char path[PR_PATH_MAX];
 	snprintf(path, sizeof(path), "%.*s", RT_BYTES_ARG(given));
 	FILE *file = fopen(path, "rbe");
-	if (file == NULL && pr_token_is_meant(given)) {
+	if (file == NULL && (pr_token_is_meant(given) ||
+				    (pr_jwt_is_wellformed(given) && given.size > PR_TOKEN_CHARS))) {
 		return rt_errinfo_set(info, RT_E_INVAL,
 			"%s: expected the name of a file, found a token; put the token itself in "
 			"TROUPE_TOKEN",
@@ -72,7 +74,14 @@ static rt_err credentials_clean(struct rt_bytes text, const char *source,
 		snprintf(out, PR_SHOWN_TOKEN_MAX, "%.*s", RT_BYTES_ARG(text));
 		return RT_OK;
 	}
-	const char *wrong = pr_token_read(text, out);
+	const struct rt_bytes bare = pr_token_bare(text);
+	if (pr_jwt_is_wellformed(bare)) {
+		*rt_bytes_put(out, bare) = '\0';
+		return RT_OK;
+	}
+	const char *wrong = pr_jwt_is_meant(bare) ? "a JWT has three parts in base64url, on one "
+						    "line of at most 8,000 characters"
+						  : pr_token_read(text, out);
 	return wrong == NULL ? RT_OK : rt_errinfo_set(info, RT_E_INVAL, "%s: %s", source, wrong);
 }
 
@@ -111,6 +120,41 @@ rt_err pr_credentials_token(
 	}
 	return path[0] != '\0' ? pr_credentials_token_file(path, "TROUPE_TOKEN_FILE", out, info)
 			       : RT_OK;
+}
+
+bool pr_token_file_rotates(const char *path, const char *token)
+{
+	struct stat status;
+	return path != NULL && pr_jwt_is_meant(rt_bytes_str(token)) && stat(path, &status) == 0 &&
+	       S_ISREG(status.st_mode);
+}
+
+rt_err pr_token_source_init(
+	struct pr_token_source *source, const char *given, struct rt_errinfo *info)
+{
+	const struct rt_bytes path =
+		rt_text_unquote(rt_bytes_str(rt_text_getenv("TROUPE_TOKEN_FILE")));
+	RT_TRY(pr_credentials_token(given, source->text, info));
+	snprintf(source->path, sizeof(source->path), "%.*s", RT_BYTES_ARG(path));
+	if (given != NULL ||
+		rt_text_unquote(rt_bytes_str(rt_text_getenv("TROUPE_TOKEN"))).size > 0 ||
+		!pr_token_file_rotates(source->path, source->text)) {
+		source->path[0] = '\0';
+	}
+	source->due_ms = 0;
+	return RT_OK;
+}
+
+const char *pr_token_source_get(struct pr_token_source *source, uint64_t now_ms)
+{
+	if (source->path[0] != '\0' && now_ms >= source->due_ms) {
+		char text[PR_SHOWN_TOKEN_MAX];
+		source->due_ms = now_ms + REREAD_MS;
+		if (pr_credentials_token_file(source->path, "", text, NULL) == RT_OK) {
+			memcpy(source->text, text, strlen(text) + 1);
+		}
+	}
+	return source->text;
 }
 
 /* ---- CAs ---- */

@@ -15,8 +15,8 @@
 /* The phrase after the URL in the error text of TROUPE_E_CONNECT if the peer's certificate cannot
  * be verified. */
 #define PR_NOT_TRUSTED     " is not trusted"
-/* Buffer size for a token, or for PR_TOKEN_AS and a name, with the NUL. */
-#define PR_SHOWN_TOKEN_MAX 72u
+/* Buffer size for a token, a JWT, or PR_TOKEN_AS and a name, with the NUL. */
+#define PR_SHOWN_TOKEN_MAX (PR_JWT_MAX + 1u)
 
 /* Copies the token to use into `out`: `given` or, if that is NULL, the variable TROUPE_TOKEN or
  * else the content of the file TROUPE_TOKEN_FILE. `out` is "" if there is no token. */
@@ -27,6 +27,22 @@ RT_NODISCARD rt_err pr_credentials_token_file(const char *path, const char *sour
 	char out[PR_SHOWN_TOKEN_MAX], struct rt_errinfo *info);
 
 #define PR_PATH_MAX 4096u
+
+/* A token that follows its file. Kubernetes and other platforms replace a JWT there before it
+ * expires. One thread at a time may use it. */
+struct pr_token_source {
+	char text[PR_SHOWN_TOKEN_MAX];
+	char path[PR_PATH_MAX]; /* empty unless the token is a JWT from a regular file */
+	uint64_t due_ms;
+};
+/* Finds the token as pr_credentials_token does. */
+RT_NODISCARD rt_err pr_token_source_init(
+	struct pr_token_source *source, const char *given, struct rt_errinfo *info);
+/* Returns the token, and reads its file at most once a second. A file that is missing or half
+ * written changes nothing. */
+const char *pr_token_source_get(struct pr_token_source *source, uint64_t now_ms);
+/* Returns true if a token from this file is to be read again. `path` may be NULL. */
+bool pr_token_file_rotates(const char *path, const char *token);
 
 /* The file that a CA was loaded from, kept so that it can be reloaded. */
 struct pr_trust_file {

@@ -51,7 +51,8 @@ static bool requests_build(
 {
 	uint64_t last = now;
 	uint32_t longest = 0;
-	const struct rt_bytes token = rt_bytes_str(request->client->token);
+	const struct rt_bytes token =
+		rt_bytes_str(pr_token_source_get(&request->client->token, now));
 	capacity += pr_bytes_size(token);
 	if (nng_msg_alloc(&request->message, capacity) != 0) {
 		return false;

@@ -68,8 +68,7 @@ struct troupe_client {
 	/* These fields are set when the client is opened. */
 	uint32_t queue_max, timeout_ms, request_count, batch;
 	uint64_t id_salt[2];
-	char token[PR_SHOWN_TOKEN_MAX]; /* "" if there is no token */
-	struct pr_trace trace;          /* default trace for calls that have none */
+	struct pr_trace trace; /* default trace for calls that have none */
 	nng_aio *kick;
 	pthread_t clock;
 	bool clock_started;
@@ -82,6 +81,7 @@ struct troupe_client {
 
 	pthread_mutex_t lock;
 	pthread_cond_t clock_wake;
+	struct pr_token_source token;
 	bool closing, clock_stop;
 	/* Until this time nng may still receive the response to a request that was given up. */
 	uint64_t late_until_ms;

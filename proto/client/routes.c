@@ -30,6 +30,8 @@ void pr_routes_init(
 	routes->off = setting.size == 3 && strncasecmp((const char *)setting.data, "off", 3) == 0;
 	routes->plaintext_allowed =
 		pr_credentials_check_url(token, ca, "tcp://elsewhere:1", &ignored) == RT_OK;
+	/* A ping needs no token, and a JWT would expire in this message. */
+	token = pr_jwt_is_meant(rt_bytes_str(token)) ? "" : token;
 	uint8_t *at = pr_bytes_put(routes->ping, PR_BATCH_TOKEN, rt_bytes_str(token));
 	routes->ping_size = (size_t)(pr_call_put(at, &ping) - routes->ping);
 }

@@ -9,6 +9,7 @@
 #include "cmd/settings/values.h"
 #include "cmd/troupe/access/endpoint.h"
 #include "cmd/troupe/access/known_clusters.h"
+#include "cmd/troupe/access/login.h"
 #include "cmd/troupe/client.h"
 #include "cmd/troupe/commands.h"
 #include "cmd/troupe/table.h"
@@ -73,7 +74,9 @@ static rt_err context_read(
 	while (err == RT_OK && (err = cmd_config_file_next(&file, &line, info)) == RT_OK &&
 		line.name != NULL) {
 		char *field = context_field(&line, selection, out);
-		if (field == NULL || snprintf(field, PATH_MAX, "%s", line.value) >= PATH_MAX) {
+		const size_t capacity = field == out->token ? sizeof(out->token) : PATH_MAX;
+		if (field == NULL ||
+			(size_t)snprintf(field, capacity, "%s", line.value) >= capacity) {
 			err = RT_E_INVAL;
 		}
 	}
@@ -246,6 +249,7 @@ static rt_err context_add(const struct tr_options *options, struct rt_errinfo *i
 		RT_MUST(rt_text_format("url = \"%s\"\nca = \"%s\"\ntoken = \"%s\"\n", context.url,
 			context.ca, context.token)),
 		info));
+	RT_TRY(tr_login_forget(options->words[0], info));
 	if (old.token[0] != '\0' && context.token[0] == '\0') {
 		tr_terminal_error("the context \"%s\" is replaced, and its saved token is gone; "
 				  "save one with --token-file",
@@ -274,6 +278,7 @@ static rt_err context_remove(const char *name, struct rt_errinfo *info)
 	RT_TRY(context_path(name, path, info));
 	RT_TRY(context_read_selection(&selected, info));
 	RT_TRY(strcmp(selected.name, name) == 0 ? context_select(NONE, info) : RT_OK);
+	RT_TRY(tr_login_forget(name, info));
 	return unlink(path) == 0 ? RT_OK
 				 : rt_errinfo_set(info, RT_E_IO,
 					   "cannot remove the context \"%s\": %m", name);

@@ -12,10 +12,11 @@
 #include <limits.h>
 
 #include "cmd/troupe/options.h"
+#include "proto/client/credentials.h"
 
 /* A field that the context does not have is "". */
 struct tr_context {
-	char name[PATH_MAX], url[PATH_MAX], ca[PATH_MAX], token[PATH_MAX];
+	char name[PATH_MAX], url[PATH_MAX], ca[PATH_MAX], token[PR_SHOWN_TOKEN_MAX];
 };
 
 /* Reads the context that applies to a command line: that of --context, else TROUPE_CONTEXT, else

@@ -19,7 +19,9 @@
 
 #include "cmd/settings/values.h"
 #include "cmd/troupe/access/context.h"
+#include "cmd/troupe/access/login.h"
 #include "cmd/troupe/access/trust.h"
+#include "cmd/troupe/commands.h"
 #include "cmd/troupe/terminal.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/text.h"
@@ -31,7 +33,7 @@
 static struct {
 	/* The URL of the node's local socket, or "" if that socket is not used. */
 	char own[sizeof("ipc://") + sizeof(((struct sockaddr_un *)NULL)->sun_path)];
-	bool has_token;
+	bool has_token, has_jwt;
 	struct tr_context context;
 	/* If the CA comes from `context`, a text that names the context in error messages;
 	 * otherwise "". */
@@ -134,6 +136,10 @@ static rt_err endpoint_use_context(struct tr_options *options, struct rt_errinfo
 	}
 	const bool has_token = rt_text_getenv("TROUPE_TOKEN")[0] != '\0' ||
 			       rt_text_getenv("TROUPE_TOKEN_FILE")[0] != '\0';
+	if ((by_option || !has_token) && options->endpoint.token_file == NULL &&
+		options->command->run != tr_login) {
+		RT_TRY(tr_login_token(context, info));
+	}
 	if (context->token[0] != '\0' && (by_option || !has_token)) {
 		RT_ASSERT(setenv("TROUPE_TOKEN", context->token, 1) == 0);
 	}
@@ -197,7 +203,14 @@ static rt_err endpoint_read_token(const struct tr_options *options, struct rt_er
 	RT_TRY(file != NULL ? tr_endpoint_read_token_file(file, token, info)
 			    : pr_credentials_token(NULL, token, info));
 	endpoint.has_token = token[0] != '\0';
-	if (endpoint.has_token) {
+	endpoint.has_jwt = pr_jwt_is_meant(rt_bytes_str(token));
+	file = file != NULL || rt_text_getenv("TROUPE_TOKEN")[0] != '\0'
+		       ? file
+		       : getenv("TROUPE_TOKEN_FILE");
+	if (file != NULL && pr_token_file_rotates(file, token)) {
+		RT_ASSERT(
+			setenv("TROUPE_TOKEN_FILE", file, 1) == 0 && unsetenv("TROUPE_TOKEN") == 0);
+	} else if (endpoint.has_token) {
 		RT_ASSERT(setenv("TROUPE_TOKEN", token, 1) == 0);
 	}
 	return RT_OK;
@@ -338,6 +351,12 @@ bool tr_endpoint_needs_auth(const char *url)
 
 const char *tr_endpoint_advice(int code)
 {
+	if (endpoint.has_jwt) {
+		return code == TROUPE_FORBIDDEN
+			       ? "the nodes' --issuers file gives a JWT its permissions, and "
+				 "troupe whoami shows them"
+			       : "you need a new JWT, for example from troupe login";
+	}
 	if (code == TROUPE_FORBIDDEN) {
 		return "troupe whoami shows this token's permissions; troupe token add creates a "
 		       "token with more";
@@ -356,4 +375,9 @@ const char *tr_endpoint_peer_url(const char *url, const char *named, char out[PR
 		pr_url_add_tls(out);
 	}
 	return out;
+}
+
+const struct tr_context *tr_endpoint_context(void)
+{
+	return &endpoint.context;
 }

@@ -9,6 +9,7 @@
 #ifndef CMD_TROUPE_ACCESS_ENDPOINT_H
 #define CMD_TROUPE_ACCESS_ENDPOINT_H
 
+#include "cmd/troupe/access/context.h"
 #include "cmd/troupe/options.h"
 #include "proto/client/credentials.h"
 #include "proto/client/url.h"
@@ -38,5 +39,7 @@ const char *tr_endpoint_peer_url(const char *url, const char *named, char out[PR
 /* Trusts the CA certificate that a node's local socket has returned, unless the user has given a
  * CA. */
 void tr_endpoint_learn_ca(const char *pem);
+/* Returns the context that tr_endpoint_resolve has used; its name is empty if there is none. */
+const struct tr_context *tr_endpoint_context(void);
 
 #endif

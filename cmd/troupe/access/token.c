@@ -383,6 +383,10 @@ static void token_add_caller(const json_t *caller, struct pr_buffer *out)
 		return;
 	}
 	tr_escape_add(out, rt_bytes_str(name));
+	if (!cmd_text_is(caller, "subject", "")) {
+		pr_buffer_str(out, "\nsubject:     ");
+		tr_escape_add(out, rt_bytes_str(cmd_text_of(caller, "subject")));
+	}
 	pr_buffer_str(out, "\npermissions: ");
 	token_add_permissions(permissions, out);
 	if (!json_equal(permissions, may)) {

@@ -90,8 +90,10 @@ static void held_take_sweep(struct tr_held_timers *held, const struct tr_stored 
 static bool held_may_have_values(const struct tr_held_timers *held, const struct ps_timer *timer)
 {
 	const struct rt_bytes pid = ac_pending_entity_of(timer);
+	struct ac_subjects *subjects = &held->erasures->again.plan.subjects;
 	return pid.size > 0 && tr_erasures_concern(held->erasures, pid) &&
-	       ac_pending_has_values(&held->erasures->again.plan.subjects.marks, timer);
+	       (ac_pending_has_values(&subjects->marks, timer) ||
+		       ac_subjects_find_sender(subjects, timer->metadata, NULL) != NULL);
 }
 
 void tr_held_timers_take(struct tr_held_timers *held, const struct tr_stored *stored)

@@ -102,10 +102,11 @@ static rt_err work_read_credentials(struct tr_work *work, struct rt_errinfo *inf
 	if (work->rehearsal) {
 		return RT_OK;
 	}
-	RT_TRY(pr_credentials_token(NULL, work->token, info));
-	addresses->has_token = work->token[0] != '\0';
+	RT_TRY(pr_token_source_init(&work->token, NULL, info));
+	addresses->has_token = work->token.text[0] != '\0';
 	for (uint32_t i = 0; i < addresses->given; i++) {
-		RT_TRY(pr_credentials_check_url(work->token, NULL, addresses->at[i].url, info));
+		RT_TRY(pr_credentials_check_url(
+			work->token.text, NULL, addresses->at[i].url, info));
 	}
 	RT_TRY(pr_trust_init(&trust, NULL, NULL, info));
 	work->tls = pr_link_trust(&trust, info);

@@ -65,6 +65,7 @@ struct session {
 
 struct sessions {
 	const struct tr_work *work;
+	struct pr_token_source token;
 	struct tr_addresses *addresses;
 	struct tr_turns turns;
 	struct tr_buffer payload;
@@ -146,7 +147,8 @@ static void session_call(struct session *session, const char *name, const struct
 		.name = rt_bytes_str(name),
 		.payload = tr_buffer_bytes(payload)};
 	session->due_ms = rt_clock_now_ms() + SILENCE_MS;
-	pr_link_add_call(&session->link, &session->request, session->all->work->token, &call);
+	pr_link_add_call(&session->link, &session->request,
+		pr_token_source_get(&session->all->token, rt_clock_now_ms()), &call);
 	pr_link_flush(&session->link);
 }
 
@@ -418,6 +420,7 @@ int tr_sessions_run(const struct tr_work *work)
 	int signals = signalfd(-1, &work->stops, SFD_CLOEXEC);
 	RT_ASSERT(signals >= 0);
 	all.work = work;
+	all.token = work->token;
 	all.ca_file = work->ca_file;
 	all.addresses = &work->shared->addresses;
 	all.now_ms = rt_clock_now_ms();

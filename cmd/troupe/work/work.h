@@ -60,7 +60,7 @@ struct tr_work {
 	uint64_t code;
 	uint64_t memory_bytes;
 	uint32_t turn_timeout_ms;
-	char token[PR_SHOWN_TOKEN_MAX];
+	struct pr_token_source token;
 	struct rt_tls *tls;
 	struct pr_trust_file ca_file;
 	const char *label; /* the release's label, from TROUPE_RELEASE */

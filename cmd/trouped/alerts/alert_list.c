@@ -18,7 +18,7 @@ const char *const td_alert_kinds[TD_ALERT_KINDS] = {"histories_diverged", "major
 	"projection_stuck", "outlet_stuck", "quarantined", "states_differ", "entities_locked",
 	"timers_stuck", "effects_unsent", "effects_parked", "sweep_stuck", "scrub_overdue",
 	"certificate_ending", "token_expiring", "clock_off", "versions_differ", "catalog_filling",
-	"backup_stalled"};
+	"backup_stalled", "issuer_unreachable"};
 
 /* only this many alerts are checked for duplicates, to keep the cost linear */
 #define ALIKE_WITHIN 256u

@@ -47,6 +47,7 @@ enum td_alert_kind {
 	TD_VERSIONS_DIFFER,
 	TD_CATALOG_FILLING,
 	TD_BACKUP_STALLED,
+	TD_ISSUER_UNREACHABLE,
 	TD_ALERT_KINDS
 };
 /* Each kind's name in the status and the metrics, such as "majority_lost". */

@@ -307,6 +307,25 @@ static void instant_quarantined(
 		subject->on, word.text, more, cmd_text_of(first, PR_FIELD(reason)), word.text);
 }
 
+static void instant_issuers(
+	const json_t *issuers, const struct td_alert_subject *subject, struct td_alert_list *out)
+{
+	for (size_t i = 0; i < json_array_size(issuers); i++) {
+		const json_t *issuer = json_array_get(issuers, i);
+		if (!cmd_text_is(issuer, PR_FIELD(error), "")) {
+			td_alert_list_add(out, TD_ISSUER_UNREACHABLE,
+				"%sThe keys of the issuer %s cannot be fetched (%s), so %s; for "
+				"details: troupe status --json%s",
+				subject->on, cmd_text_of(issuer, PR_FIELD(name)),
+				cmd_text_of(issuer, PR_FIELD(error)),
+				cmd_count_of(issuer, PR_FIELD(lastMs)) != 0
+					? "JWTs with a new key fail"
+					: "all its JWTs fail",
+				subject->url);
+		}
+	}
+}
+
 /* Every node has the same tokens, so these alerts name no node and appear once per cluster. */
 static void instant_tokens(const json_t *tokens, struct td_alert_list *out)
 {
@@ -376,6 +395,7 @@ void td_instant_rules_check(
 	}
 	instant_quarantined(json_object_get(status, PR_FIELD(threads)), subject, out);
 	instant_tokens(json_object_get(status, PR_FIELD(tokens)), out);
+	instant_issuers(json_object_get(status, PR_FIELD(issuers)), subject, out);
 	instant_versions(json_object_get(status, PR_FIELD(otherVersions)), out);
 	instant_catalog(json_object_get(status, PR_FIELD(catalog)), out);
 }

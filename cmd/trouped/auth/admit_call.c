@@ -61,7 +61,7 @@ static uint32_t admit_pace(struct td_principal *principal)
 			 : rate / 10 > BURST_CALLS ? rate / 10
 						   : BURST_CALLS;
 	uint64_t now_ns = rt_clock_now_ns();
-	uint64_t due_ns = atomic_load_explicit(&principal->due_ns, memory_order_relaxed);
+	uint64_t due_ns = atomic_load_explicit(&principal->account->due_ns, memory_order_relaxed);
 	uint64_t next_ns;
 	do {
 		next_ns = (due_ns > now_ns ? due_ns : now_ns) + step_ns;
@@ -69,8 +69,8 @@ static uint32_t admit_pace(struct td_principal *principal)
 			uint64_t wait_ms = (next_ns - now_ns - burst * step_ns) / RT_NS_PER_MS + 1;
 			return wait_ms > RETRY_MS ? (uint32_t)wait_ms : RETRY_MS;
 		}
-	} while (!atomic_compare_exchange_weak_explicit(
-		&principal->due_ns, &due_ns, next_ns, memory_order_relaxed, memory_order_relaxed));
+	} while (!atomic_compare_exchange_weak_explicit(&principal->account->due_ns, &due_ns,
+		next_ns, memory_order_relaxed, memory_order_relaxed));
 	return 0;
 }
 
@@ -90,8 +90,8 @@ void td_auth_charge(const struct td_caller *caller)
 {
 	struct td_principal *principal = caller->principal;
 	if (principal != NULL && principal->rate != 0 && admit_pace(principal) != 0) {
-		atomic_fetch_add_explicit(
-			&principal->due_ns, NS_PER_S / principal->rate, memory_order_relaxed);
+		atomic_fetch_add_explicit(&principal->account->due_ns, NS_PER_S / principal->rate,
+			memory_order_relaxed);
 	}
 }
 
@@ -127,7 +127,7 @@ static uint32_t admit_limit(const struct td_principal *principal, const struct a
 
 static _Atomic uint32_t *admit_in_flight(struct td_principal *principal, const struct ac_call *call)
 {
-	return admit_reads_events(call) ? &principal->readers : &principal->calls;
+	return admit_reads_events(call) ? &principal->account->readers : &principal->account->calls;
 }
 
 static void admit_leave(struct td_principal *principal, const struct ac_call *call)
@@ -181,6 +181,7 @@ static void wrapper_deliver(struct ac_call *call)
 {
 	struct ac_call *outer = ((struct td_call_wrapper *)call)->outer;
 	ac_call_move_answer(outer, call);
+	td_caller_done(&((struct td_call_wrapper *)call)->caller);
 	free(call);
 	admit_answer(outer);
 }
@@ -214,6 +215,7 @@ static void wrapper_reader_done(struct ac_call *call)
 	admit_leave(principal, call);
 	if (!wanted) {
 		ac_call_clear(call);
+		td_caller_done(&wrapper->caller);
 		free(wrapper);
 		return;
 	}
@@ -256,7 +258,7 @@ static struct td_call_wrapper *wrapper_new(
 						    .auth.has_operation = true,
 						    .operation = call->operation},
 		.outer = call,
-		.caller = *caller};
+		.caller = td_caller_copy(caller)};
 	return wrapper;
 }
 
@@ -393,6 +395,18 @@ static struct ac_call *admit_deny_commands(const struct td_caller *caller, struc
 	return wrapper;
 }
 
+static void admit_describe(
+	struct td_auth *auth, const struct td_caller *caller, struct ac_call *call)
+{
+	struct pr_buffer text = {0};
+	if (call->operation == AC_OP_CLUSTER_CALLER) {
+		td_auth_describe(auth, caller, &text);
+	} else {
+		td_issuers_print_logins(td_auth_issuers(auth), &text);
+	}
+	ac_call_payload_take(call, (uint8_t *)text.data, text.size);
+}
+
 struct ac_call *td_auth_admit(
 	struct td_auth *auth, const struct td_caller *caller, struct ac_call *call)
 {
@@ -416,10 +430,9 @@ struct ac_call *td_auth_admit(
 	} else if (call->operation == AC_OP_PART) {
 		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
 			"only nodes may send " AC_PART_COMMAND);
-	} else if (call->operation == AC_OP_CLUSTER_CALLER) {
-		struct pr_buffer text = {0};
-		td_auth_describe(auth, caller, &text);
-		ac_call_payload_take(call, (uint8_t *)text.data, text.size);
+	} else if (call->operation == AC_OP_CLUSTER_CALLER ||
+		   call->operation == AC_OP_CLUSTER_LOGINS) {
+		admit_describe(auth, caller, call);
 	} else if (principal == NULL || in->kind == TROUPE__KIND__KIND_PING) {
 		admit_mark_sender(principal, call);
 		if (auth != NULL && ac_call_has(call, AC_OP_IS_REMOVAL)) {
@@ -429,6 +442,9 @@ struct ac_call *td_auth_admit(
 		return call;
 	} else if (admit_enter(principal, call)) {
 		admit_mark_sender(principal, call);
+		if (in->kind == TROUPE__KIND__KIND_COMMAND && td_auth_issuers(auth) != NULL) {
+			td_subject_stamp(principal, call);
+		}
 		struct ac_call *denying = call->operation == AC_OP_RUNS_SEND
 						  ? admit_deny_commands(caller, call)
 						  : NULL;

@@ -341,8 +341,9 @@ void td_audit_operation(
 	td_caller_address(caller, from, sizeof(from));
 	audit_what(&call->in, what);
 	audit_detail(call, detail);
-	const struct note note = {caller->principal != NULL ? td_caller_name(caller) : "", from,
-		what, detail, outcome};
+	const char *name = td_caller_subject(caller) != NULL ? td_caller_subject(caller)
+							     : td_caller_name(caller);
+	const struct note note = {name != NULL ? name : "", from, what, detail, outcome};
 	struct td_audit_queue *entries = &auth->entries[TD_AUDIT_OPERATIONS];
 	rt_log(RT_LOG_INFO, "audit", "%s from %s: %s %s: %s", note.token, from, what, detail,
 		outcome);

@@ -126,6 +126,7 @@ static void auth_run(void *arg)
 			version = auth->version;
 			tended_ms = now_ms;
 			td_principals_tick(auth, now_ms);
+			td_jwts_tick(auth, now_ms);
 			td_readers_end(auth);
 		}
 		next_ms = auth_earlier(next_ms, td_token_waiters_release(auth, now_ms));
@@ -157,7 +158,7 @@ static struct td_principal *auth_local(struct td_auth *auth)
 	token.name = name;
 	token.rights = rights;
 	token.n_rights = 1;
-	return td_principal_new(auth, &token);
+	return td_principal_new(auth, &token, &auth->tokens.newest);
 }
 
 rt_err td_auth_open(
@@ -170,13 +171,14 @@ rt_err td_auth_open(
 	auth->options.node = RT_MUST(strdup(options->node));
 	auth->options.client = client;
 	auth->local = auth_local(auth);
-	auth->active = options->required;
+	auth->active = options->required || options->issuers != NULL;
 	auth->version = 1;
 	auth->token_read.auth = auth->use_report.auth = auth->audit_write.auth = auth;
 	rt_background_init(&auth->thread);
 	bool made = uv_random(NULL, NULL, &auth->salt, sizeof(auth->salt), 0, NULL) == 0 &&
 		    rt_background_start(&auth->thread, auth_run, auth);
 	RT_ASSERT(made);
+	td_issuers_start(options->issuers);
 	*out = auth;
 	return RT_OK;
 }
@@ -184,6 +186,7 @@ rt_err td_auth_open(
 void td_auth_stop(struct td_auth *auth)
 {
 	if (auth != NULL) {
+		td_issuers_stop(auth->options.issuers);
 		rt_background_stop(&auth->thread);
 	}
 }
@@ -203,6 +206,11 @@ void td_auth_free(struct td_auth *auth)
 	rt_background_done(&auth->thread);
 	free((void *)(uintptr_t)auth->options.node);
 	free(auth);
+}
+
+struct td_issuers *td_auth_issuers(const struct td_auth *auth)
+{
+	return auth != NULL ? auth->options.issuers : NULL;
 }
 
 bool td_auth_required(const struct td_auth *auth)

@@ -9,7 +9,8 @@
  *
  * Threads:  call open, stop and free from one thread. Only one thread at a time may use a
  *           td_auth_state. Any thread may call the rest.
- * Memory:   a principal lives as long as its td_auth, so a td_caller may be copied and kept.
+ * Memory:   the principal of a JWT is reference-counted. A td_caller that td_auth_identify has set
+ *           holds a reference, and must outlive its calls.
  * Blocking: only td_auth_stop blocks.
  */
 #ifndef CMD_TROUPED_AUTH_AUTH_H
@@ -17,6 +18,7 @@
 
 #include "actors/call/call.h"
 #include "cmd/trouped/internal_client.h"
+#include "cmd/trouped/oidc/issuers.h"
 #include "proto/json.h"
 #include "proto/token.h"
 
@@ -29,7 +31,8 @@ struct td_auth_options {
 	const char *node; /* this node's name in the audit log; copied */
 	/* Used to look up the names of process managers; may be NULL. */
 	const struct ac_registry *registry;
-	struct td_client client; /* not open yet */
+	struct td_issuers *issuers; /* borrowed; the module starts and stops them */
+	struct td_client client;    /* not open yet */
 };
 
 /* Creates the module and starts its thread. Fails as td_client_open does. */
@@ -39,6 +42,7 @@ RT_NODISCARD rt_err td_auth_open(
  * stops. */
 void td_auth_stop(struct td_auth *auth);
 void td_auth_free(struct td_auth *auth); /* call it only after all admitted calls have completed */
+struct td_issuers *td_auth_issuers(const struct td_auth *auth);
 bool td_auth_required(const struct td_auth *auth);
 /* Returns false if tokens are required and this node has not yet loaded the cluster's tokens. */
 bool td_auth_ready(struct td_auth *auth);
@@ -62,15 +66,22 @@ struct td_auth_state {
 	uint64_t version;
 	/* After a wrong token, the connection may not send a different token before this time. */
 	uint64_t blocked_until_ms;
+	struct td_principal *jwt;  /* of the last valid JWT; holds a reference */
+	struct td_issuer *awaited; /* after TD_AUTH_PENDING for a JWT: its issuer */
+	bool closed;
 };
 /* Initializes the state for a new connection, and reads the client's address from the socket `fd`.
  * Pass a negative fd if there is no such socket. `local` is true for a connection to the node's
  * local socket. */
 void td_auth_state_init(struct td_auth_state *auth_state, int fd, bool local);
+/* Call it when the connection closes. A message that waits may still be identified afterwards. */
+void td_auth_state_close(struct td_auth_state *auth_state);
+/* Releases the caller's principal, and leaves a caller without a token. */
+void td_caller_done(struct td_caller *caller);
 
 enum td_auth_result {
 	TD_AUTH_OK, /* *out identifies the caller */
-	/* *refusal holds UNAUTHENTICATED, BUSY or UNAVAILABLE, with a static text. */
+	/* *refusal holds UNAUTHENTICATED, FORBIDDEN, BUSY or UNAVAILABLE, with a static text. */
 	TD_AUTH_DENIED,
 	/* The token is not cached: call td_auth_await, then identify again with `waited` set. */
 	TD_AUTH_PENDING
@@ -89,6 +100,8 @@ void td_auth_await(
 bool td_caller_is_loopback(const struct td_caller *caller);
 /* Returns the name of the caller's token, or NULL if the caller has no token. */
 const char *td_caller_name(const struct td_caller *caller);
+/* Returns ISSUER/ID if the caller has sent a JWT, and otherwise NULL. */
+const char *td_caller_subject(const struct td_caller *caller);
 /* Appends a JSON description of the caller's token: {"name":...,"required":...,"rights":[...],
  * "may":[...],"expiresMs":...}. "may" lists the permissions with presets expanded. */
 void td_auth_describe(struct td_auth *auth, const struct td_caller *caller, struct pr_buffer *out);

@@ -4,6 +4,8 @@
  *   auth.c                life cycle, and the thread that reloads the tokens four times a second
  *   token_audit_client.c  that thread's calls to the cluster
  *   token_cache.c         the token cache, and when each token was last used
+ *   jwt_cache.c           the principals of JWTs
+ *   subject_metadata.c    names a JWT's subject in the metadata of commands
  *   authenticate.c        turns a token into a caller, and delays clients that guess tokens
  *   authorize.c           checks the permission that a call needs
  *   admit_call.c          rate and concurrency limits, and ending the reads of revoked tokens
@@ -29,6 +31,7 @@
 #include "actors/system/run_rows.h"
 #include "cmd/trouped/auth/auth.h"
 #include "cmd/trouped/auth/fair_share.h"
+#include "persistence/pid_table.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/annot.h"
 #include "runtime/base/background.h"
@@ -42,11 +45,21 @@ enum td_token_validity {
 	TD_REVOKED
 };
 
+struct td_jwt {
+	struct td_issuer *issuer;
+	uint64_t key;     /* as in td_grant */
+	uint64_t used_ms; /* when a connection last looked it up */
+	char subject[TD_SUBJECT_TEXT];
+	struct rt_bytes metadata; /* owned; an object with only the subject */
+	size_t size;
+	uint8_t text[];
+};
+
 /* A cached token with its parsed permissions. The three blocks of fields are written at creation,
  * by the auth thread, and by all calling threads. */
 struct td_principal {
 	struct td_auth *auth;
-	struct td_principal *older;   /* links all principals ever created, newest first */
+	struct td_principal *older;   /* links the principals of one cache, newest first */
 	Troupe__Access__Token *token; /* owned; `rights` point into it */
 	struct rt_bytes name;
 	struct ac_permission *rights;
@@ -59,6 +72,10 @@ struct td_principal {
 	uint32_t some, all;
 	uint32_t permissions; /* an order-independent hash of the permissions; never 0 */
 	uint32_t rate, calls_max, readers_max;
+	/* The principal whose counters hold this one's limits and shares: itself, or for a JWT one
+	 * that all JWTs of the subject have in common. */
+	struct td_principal *account;
+	struct td_jwt *jwt; /* owned; NULL unless the token is a JWT */
 
 	/* An enum td_token_validity; an invalid token never becomes valid again. */
 	_Atomic int validity;
@@ -70,6 +87,7 @@ struct td_principal {
 	 * future. */
 	_Atomic uint64_t due_ns;
 	_Atomic uint32_t calls, readers;
+	_Atomic uint32_t refs; /* counted only for JWTs and their accounts */
 	_Atomic uint64_t shares[TD_SHARES];
 };
 
@@ -140,6 +158,11 @@ struct td_auth {
 		uint64_t begun_ms;
 		bool warned;
 	} tokens;
+	struct {
+		struct ps_pid_table
+			by_key; /* JWTs by their hash, and accounts by their subject's */
+		struct td_principal *newest;
+	} jwts;
 	struct td_internal_call token_read, use_report, audit_write;
 	SLIST_HEAD(td_token_waiters, td_token_waiter) waiters;
 	/* Admitted calls that may wait long, such as long polls. */
@@ -167,7 +190,10 @@ bool td_internal_call_is_due(struct td_internal_call *internal, uint64_t now_ms)
 void td_internal_call_drop(struct td_internal_call *internal);
 
 /* ---- token_cache.c; under the lock ---- */
-struct td_principal *td_principal_new(struct td_auth *auth, const Troupe__Access__Token *token);
+/* Creates a principal at the head of a list. */
+struct td_principal *td_principal_new(
+	struct td_auth *auth, const Troupe__Access__Token *token, struct td_principal **list);
+void td_principal_free(struct td_principal *principal);
 struct td_principal *td_principals_find(const struct td_auth *auth, const uint8_t *hash);
 struct td_principal *td_principals_named(const struct td_auth *auth, struct rt_bytes name);
 /* Replaces the cache with the cluster's tokens. Cached tokens that the cluster no longer has become
@@ -189,6 +215,19 @@ void td_token_waiters_add(struct td_auth *auth, struct ac_call *call, uint64_t d
  * caller holds the lock, which is released briefly. */
 uint64_t td_token_waiters_release(struct td_auth *auth, uint64_t now_ms);
 void td_caller_address(const struct td_caller *caller, char *out, size_t capacity);
+
+/* ---- jwt_cache.c ---- */
+/* Does for a JWT what td_auth_identify does. */
+enum td_auth_result td_jwts_identify(struct td_auth *auth, struct td_auth_state *auth_state,
+	struct rt_bytes jwt, bool waited, struct td_caller *out, struct pr_answer *refusal);
+/* Returns a copy of the caller with a reference of its own. */
+struct td_caller td_caller_copy(const struct td_caller *caller);
+/* Invalidates JWTs, and frees those that are idle. The caller holds the lock. */
+void td_jwts_tick(struct td_auth *auth, uint64_t now_ms);
+
+/* ---- subject_metadata.c ---- */
+/* Makes the command's PR_METADATA_SUBJECT that of the principal, until the call is done. */
+void td_subject_stamp(const struct td_principal *principal, struct ac_call *call);
 
 /* ---- authorize.c ---- */
 /* Returns true if the principal may make the call. Otherwise writes the missing permission to

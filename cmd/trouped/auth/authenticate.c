@@ -124,7 +124,11 @@ void td_token_waiters_add(struct td_auth *auth, struct ac_call *call, uint64_t d
 void td_auth_await(
 	struct td_auth *auth, const struct td_auth_state *auth_state, struct ac_call *call)
 {
-	td_token_waiters_add(auth, call, auth_state->blocked_until_ms);
+	if (auth_state->awaited != NULL) {
+		td_issuer_await(auth_state->awaited, call);
+	} else {
+		td_token_waiters_add(auth, call, auth_state->blocked_until_ms);
+	}
 }
 
 uint64_t td_token_waiters_release(struct td_auth *auth, uint64_t now_ms)
@@ -266,6 +270,7 @@ enum td_auth_result td_auth_identify(struct td_auth *auth, struct td_auth_state 
 	char clean[PR_TOKEN_CHARS + 1];
 	*out = auth_state->caller;
 	out->principal = NULL;
+	auth_state->awaited = NULL;
 	if (auth != NULL && out->local) {
 		return authenticate_identify_local(auth, token, waited, out, refusal);
 	}
@@ -278,8 +283,17 @@ enum td_auth_result td_auth_identify(struct td_auth *auth, struct td_auth_state 
 		atomic_load_explicit(&last->validity, memory_order_relaxed) == TD_VALID) {
 		return authenticate_accept(last, out, refusal);
 	}
+	const struct rt_bytes bare = pr_token_bare(token);
+	if (auth->options.issuers != NULL && pr_jwt_is_meant(bare)) {
+		return td_jwts_identify(auth, auth_state, bare, waited, out, refusal);
+	}
 	if (!auth->options.required && !pr_token_is_meant(token)) {
 		return TD_AUTH_OK;
+	}
+	if (pr_jwt_is_wellformed(bare)) {
+		return authenticate_refuse(refusal, TROUPE__CODE__CODE_UNAUTHENTICATED, 0,
+			"a token begins with " PR_TOKEN_PREFIX
+			", and this does not; a node accepts JWTs only with --issuers");
 	}
 	const char *wrong = pr_token_read(token, clean);
 	return wrong != NULL

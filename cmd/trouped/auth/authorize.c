@@ -330,6 +330,11 @@ static bool authorize_join(const struct check *check)
 		(!is_process &&
 			(join == NULL || join->kind == TROUPE__CONSUMERS__KIND__KIND_PROJECTION)) ||
 		authorize_process(check);
+	/* A registered consumer holds up sweeps, so an end user's `feed` is not enough for one. */
+	if (met && check->principal->jwt != NULL &&
+		(check->principal->some & (1u << AC_MAY_WORK | 1u << AC_MAY_PROCESS)) == 0) {
+		met = authorize_permission(check, AC_MAY_PROJECTION, &check->in->id, 1);
+	}
 	for (size_t i = 0; met && join != NULL && i < join->n_types; i++) {
 		const struct rt_bytes type = rt_bytes_str(join->types[i]);
 		met = authorize_permission(check, AC_MAY_FEED, &type, 1);

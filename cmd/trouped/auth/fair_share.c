@@ -9,8 +9,9 @@
 struct td_principal *td_share_owner(const struct td_caller *caller)
 {
 	struct td_principal *principal = caller->principal;
-	return principal != NULL && !caller->local && principal->auth->options.required ? principal
-											: NULL;
+	return principal != NULL && !caller->local && principal->auth->options.required
+		       ? principal->account
+		       : NULL;
 }
 
 /* `held` is this token's use of the resource, and `total` that of all tokens, including this
@@ -29,9 +30,10 @@ static uint64_t share_load(const _Atomic uint64_t *counter)
 void td_share_add(struct td_principal *owner, enum td_share share, uint64_t amount)
 {
 	if (owner != NULL) {
-		atomic_fetch_add_explicit(&owner->shares[share], amount, memory_order_relaxed);
 		atomic_fetch_add_explicit(
 			&owner->auth->shares[share], amount, memory_order_relaxed);
+		/* This comes last, because an account that holds nothing may be freed. */
+		atomic_fetch_add_explicit(&owner->shares[share], amount, memory_order_release);
 	}
 }
 

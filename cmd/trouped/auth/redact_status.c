@@ -96,6 +96,7 @@ static const struct {
 	{"timers_stuck", "Timers or schedules fail or are late", AC_MAY_TIMERS},
 	{"effects_unsent", "Effects are due and are not sent", AC_MAY_TIMERS},
 	{"effects_parked", "Effects have failed for good and are parked", AC_MAY_TIMERS},
+	{"issuer_unreachable", "A node cannot get the keys of an OpenID provider", AC_MAY_TOKENS},
 	{"token_expiring", "A token expires soon, or has expired", AC_MAY_TOKENS},
 };
 

@@ -44,7 +44,8 @@ static uint32_t principal_hash_permissions(const struct td_principal *principal)
 	return (uint32_t)sum | 1;
 }
 
-struct td_principal *td_principal_new(struct td_auth *auth, const Troupe__Access__Token *token)
+struct td_principal *td_principal_new(
+	struct td_auth *auth, const Troupe__Access__Token *token, struct td_principal **list)
 {
 	struct td_principal *principal = RT_MUST(aligned_alloc(RT_CACHELINE, sizeof(*principal)));
 	uint32_t cap = 0;
@@ -76,23 +77,39 @@ struct td_principal *td_principal_new(struct td_auth *auth, const Troupe__Access
 		principal->calls_max = token->limits->calls;
 		principal->readers_max = token->limits->readers;
 	}
-	principal->older = auth->tokens.newest;
-	auth->tokens.newest = principal;
+	principal->account = principal;
+	principal->older = *list;
+	*list = principal;
 	return principal;
+}
+
+void td_principal_free(struct td_principal *principal)
+{
+	troupe__access__token__free_unpacked(principal->token, NULL);
+	rt_bytes_free(principal->feed_rights);
+	rt_bytes_free(principal->entity_rights);
+	if (principal->jwt != NULL) {
+		rt_bytes_free(principal->jwt->metadata);
+	}
+	free(principal->jwt);
+	free(principal->rights);
+	free(principal);
+}
+
+static void principals_free_list(struct td_principal *principal)
+{
+	for (struct td_principal *older; principal != NULL; principal = older) {
+		older = principal->older;
+		td_principal_free(principal);
+	}
 }
 
 void td_principals_free(struct td_auth *auth)
 {
-	for (struct td_principal *principal = auth->tokens.newest, *older; principal != NULL;
-		principal = older) {
-		older = principal->older;
-		troupe__access__token__free_unpacked(principal->token, NULL);
-		rt_bytes_free(principal->feed_rights);
-		rt_bytes_free(principal->entity_rights);
-		free(principal->rights);
-		free(principal);
-	}
+	principals_free_list(auth->tokens.newest);
+	principals_free_list(auth->jwts.newest);
 	free(auth->tokens.by_hash);
+	ps_pid_table_clear(&auth->jwts.by_key);
 }
 
 /* ---- lookup ---- */
@@ -161,7 +178,7 @@ void td_principals_set(struct td_auth *auth, const Troupe__Access__Tokens *token
 		}
 		struct td_principal *principal = td_principals_find(auth, token->hash.data);
 		if (principal == NULL || principal->token->added_ms != token->added_ms) {
-			principal = td_principal_new(auth, token);
+			principal = td_principal_new(auth, token, &auth->tokens.newest);
 		}
 		if (token->revoked_ms != 0) {
 			principal->validity = TD_REVOKED;
@@ -272,6 +289,7 @@ void td_auth_status(struct td_auth *auth, struct pr_buffer *fields)
 	if (auth == NULL) {
 		return;
 	}
+	td_issuers_status(auth->options.issuers, fields);
 	uv_mutex_lock(&auth->thread.lock);
 	if (!auth->tokens.loaded) {
 		uv_mutex_unlock(&auth->thread.lock);
@@ -318,6 +336,9 @@ void td_auth_describe(struct td_auth *auth, const struct td_caller *caller, stru
 						  : ac_permission_expand("admin", all);
 	pr_buffer_str(out, "{");
 	pr_json_bytes(out, "name", principal != NULL ? principal->name : rt_bytes_str(""));
+	if (td_caller_subject(caller) != NULL) {
+		pr_json_text(out, "subject", td_caller_subject(caller));
+	}
 	pr_json_bool(out, "required", td_auth_required(auth));
 	pr_json_raw(out, "rights", "[");
 	for (size_t i = 0; principal != NULL && i < principal->token->n_rights; i++) {

@@ -114,6 +114,8 @@ const struct td_setting td_settings[] = {
 	{"tokens", TD_TEXT, TD_ANYWHERE, AT(security.tokens), 0, 0, "required|optional",
 		"whether clients must send an access token (default: required with TLS, "
 		"otherwise optional)"},
+	{"issuers", TD_TEXT, TD_ANYWHERE, AT(security.issuers), 0, 0, "FILE",
+		"file of the OpenID providers whose JWTs count as tokens, with their permissions"},
 	{"allowed-hosts", TD_WORDS, TD_ANYWHERE, AT(allowed_hosts), 0, 0, "HOST,...",
 		"Host headers to accept over HTTP and ws besides localhost, IP addresses and the "
 		"node's own names; *.DOMAIN and * are wildcards (default: any if tokens are "

@@ -47,7 +47,7 @@ struct remote {
 	uv_loop_t *loop;
 	char urls[URLS][PR_URL_MAX];
 	uint32_t url_count;
-	char token[PR_SHOWN_TOKEN_MAX];
+	struct pr_token_source token;
 	struct rt_tls *tls;
 	struct pr_trust_file ca_file;
 	struct conn *conns[CONNS];
@@ -213,7 +213,8 @@ static void remote_transport_ask(
 	struct conn *conn = remote_conn(remote, leader_call->shard);
 	struct pr_call call = leader_call->call;
 	call.call_id = 1;
-	pr_link_add_call(&conn->link, &conn->request, remote->token, &call);
+	pr_link_add_call(&conn->link, &conn->request,
+		pr_token_source_get(&remote->token, rt_clock_now_ms()), &call);
 	RT_ARRAY_GROW(conn->pending, conn->cap, conn->count + 1);
 	conn->pending[conn->count++] = (struct pending){.request = conn->request,
 		.overdue_ms = rt_clock_now_ms() + call.timeout_ms + GRACE_MS,
@@ -244,7 +245,7 @@ static void remote_transport_free(struct td_transport *transport)
 		}
 	}
 	rt_tls_free(remote->tls);
-	explicit_bzero(remote->token, sizeof(remote->token));
+	explicit_bzero(&remote->token, sizeof(remote->token));
 	free(remote);
 }
 
@@ -270,7 +271,7 @@ static rt_err remote_add_url(struct remote *remote, struct rt_bytes text, struct
 		return rt_errinfo_set(info, RT_E_INVAL,
 			"%s: the effects role needs a tcp, tls+tcp or ipc URL", url);
 	}
-	RT_TRY(pr_credentials_check_url(remote->token, NULL, url, info));
+	RT_TRY(pr_credentials_check_url(remote->token.text, NULL, url, info));
 	return pr_url_is_tls(url) && remote->tls == NULL ? remote_trust(remote, info) : RT_OK;
 }
 
@@ -281,7 +282,7 @@ rt_err td_transport_remote(
 	remote->transport = (struct td_transport){
 		remote_transport_ask, remote_transport_close, remote_transport_free};
 	remote->loop = loop;
-	rt_err err = pr_credentials_token(NULL, remote->token, info);
+	rt_err err = pr_token_source_init(&remote->token, NULL, info);
 	for (struct rt_bytes url; err == RT_OK && rt_text_next_item(&urls, &url);) {
 		err = remote_add_url(remote, url, info);
 	}

@@ -16,6 +16,7 @@
 /* browsers accept such a cookie only over https and for this exact host */
 #define SECURE       "__Host-"
 #define COOKIE_CHARS 32u
+#define COOKIE_MAX   4000u /* browsers store 4,096 bytes (RFC 6265, 6.1) */
 
 /* ---- finding the token ---- */
 
@@ -90,7 +91,9 @@ static void http_auth_find_token(struct td_request *request)
 	if (identity->token.size == 0 && request->conn->base.stream.tls == NULL) {
 		identity->token = cookie_find(request, false);
 	}
-	identity->by_cookie = identity->token.size > 0;
+	identity->by_cookie =
+		identity->token.size > 0 &&
+		!td_jwt_names_issuer(td_auth_issuers(request->server->options.auth), other);
 	identity->token = identity->by_cookie ? identity->token : other;
 }
 
@@ -231,7 +234,8 @@ static bool login_reports_error(const struct td_builtin_route *builtin, uint32_t
 	return code != TROUPE__CODE__CODE_OK &&
 	       (builtin->handle == td_login_begin ||
 		       (builtin->handle == td_login_show &&
-			       code != TROUPE__CODE__CODE_UNAUTHENTICATED));
+			       code != TROUPE__CODE__CODE_UNAUTHENTICATED &&
+			       code != TROUPE__CODE__CODE_FORBIDDEN));
 }
 
 bool td_http_authenticate(struct td_request *request)
@@ -264,7 +268,9 @@ bool td_http_authenticate(struct td_request *request)
 					    : rt_arena_copy(&request->arena, refusal.error.data,
 						      refusal.error.size);
 		if (!login_reports_error(route->builtin, refusal.code)) {
-			identity->caller.principal = good ? identity->caller.principal : NULL;
+			if (!good) {
+				td_caller_done(&identity->caller);
+			}
 			return true;
 		}
 	}
@@ -287,7 +293,7 @@ bool td_http_authenticate(struct td_request *request)
 /* ---- signing in and out ---- */
 static void login_set_cookie(struct td_request *request, const char *token, bool secure)
 {
-	char name[COOKIE_CHARS], text[200];
+	char name[COOKIE_CHARS], text[COOKIE_MAX + 128];
 	cookie_name(request, secure, name);
 	snprintf(text, sizeof(text), "%s=%s; Path=/; HttpOnly; SameSite=Strict%s%s", name, token,
 		secure ? "; Secure" : "", token[0] == '\0' ? "; Max-Age=0" : "");
@@ -311,6 +317,10 @@ void td_login_show(struct td_request *request)
 		pr_buffer_str(&text, ",\"refusal\":");
 		pr_buffer_json_string(&text, rt_bytes_str(request->identity.refusal));
 	}
+	if (td_auth_issuers(request->server->options.auth) != NULL) {
+		pr_json_key(&text, "logins");
+		td_issuers_print_logins(td_auth_issuers(request->server->options.auth), &text);
+	}
 	pr_buffer_str(&text, ",\"routes\":");
 	uint32_t absent = td_pages_have_examples(request->server) ? 0 : TD_GROUP_EXAMPLES;
 	td_groups_print(request->server->groups & ~absent, &text);
@@ -323,9 +333,18 @@ void td_login_show(struct td_request *request)
 void td_login_begin(struct td_request *request)
 {
 	const struct td_http_identity *identity = &request->identity;
-	char token[PR_TOKEN_CHARS + 1];
+	const struct rt_bytes bare = pr_token_bare(identity->token);
+	const bool is_jwt = td_caller_subject(&identity->caller) != NULL;
+	char token[COOKIE_MAX + 1];
+	if (is_jwt &&
+		snprintf(token, sizeof(token), "%.*s", RT_BYTES_ARG(bare)) > (int)COOKIE_MAX) {
+		td_request_fail(request, 400,
+			"the JWT has more than the 4,000 characters that fit into a cookie; let "
+			"the provider put fewer claims into it");
+		return;
+	}
 	if (identity->by_cookie || identity->caller.principal == NULL ||
-		pr_token_read(identity->token, token) != NULL) {
+		(!is_jwt && pr_token_read(identity->token, token) != NULL)) {
 		http_auth_reject_text(request, TROUPE__CODE__CODE_UNAUTHENTICATED,
 			"signing in needs a token from troupe token add; send it as Authorization: "
 			"Bearer TOKEN");

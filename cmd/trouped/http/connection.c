@@ -487,6 +487,7 @@ static void http_conn_closed(struct td_net_conn *base)
 	}
 	td_share_release(conn->owner, TD_SHARE_HTTP_CONNECTIONS, 1);
 	conn->owner = NULL;
+	td_auth_state_close(&conn->auth_state);
 	td_http_conn_continue(conn);
 }
 

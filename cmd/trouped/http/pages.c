@@ -14,10 +14,11 @@
 #define OWN_PAGES "cmd/trouped/http/web/" /* all other files belong to the examples */
 
 /* Pages show untrusted data, so the Content-Security-Policy lets them load only this node's
- * files. */
+ * files, and call only this node and the providers of logins. */
 #define POLICY                                                                      \
 	"default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; " \
-	"connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
+	"connect-src 'self'"
+#define POLICY_END "; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
 
 /* The build generates pages.inc, which has a line PAGE(number, "path") for each file. */
 #define PAGE(number, path)                                                            \
@@ -92,7 +93,13 @@ bool td_pages_show(struct td_request *request, const char *path)
 	snprintf(tag, sizeof(tag), "\"%016llx\"", (unsigned long long)rt_hash(page->begin, size));
 	troupe_http_header(http, "ETag", tag);
 	troupe_http_header(http, "Cache-Control", "no-cache"); /* always revalidate */
-	troupe_http_header(http, "Content-Security-Policy", POLICY);
+	struct pr_buffer policy = {0};
+	pr_buffer_str(&policy, POLICY);
+	td_issuers_print_origins(td_auth_issuers(request->server->options.auth), &policy);
+	pr_buffer_add(&policy, POLICY_END, sizeof(POLICY_END));
+	troupe_http_header(
+		http, "Content-Security-Policy", policy.failed ? POLICY POLICY_END : policy.data);
+	pr_buffer_clear(&policy);
 	troupe_http_header(http, "X-Content-Type-Options", "nosniff");
 	troupe_http_header(http, "Referrer-Policy", "no-referrer");
 	const char *has = request->head.known[TD_HEADER_IF_NONE_MATCH];

@@ -39,6 +39,7 @@ static void request_reset(struct td_request *request)
 	}
 	td_sse_free(request);
 	td_body_free(request);
+	td_caller_done(&request->identity.caller);
 	rt_arena_reset(&request->arena);
 }
 
@@ -46,6 +47,7 @@ void td_request_free(struct td_request *request)
 {
 	td_sse_free(request);
 	td_body_free(request);
+	td_caller_done(&request->identity.caller);
 	pr_buffer_clear(&request->body.text);
 	pr_buffer_clear(&request->written);
 	ac_exchange_done(&request->http);

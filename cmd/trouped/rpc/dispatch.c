@@ -99,6 +99,7 @@ static void dispatch_answer(struct td_message *message)
 		peer->ops->pause_reads(peer, pause_ms);
 	}
 	peer->ops->send(peer, &message->route);
+	td_caller_done(&message->caller);
 	free(message);
 	atomic_fetch_sub(&server->active, 1); /* last, because closing the server waits for this */
 }
@@ -388,6 +389,7 @@ static void dispatch_authenticate(
 		td_admission_reject_calls(request, TROUPE__CODE__CODE_BUSY, TD_RETRY_LATER_MS,
 			"too many messages wait for their tokens to be looked up");
 	}
+	td_caller_done(&message->caller);
 	free(message);
 }
 
@@ -427,6 +429,7 @@ void td_dispatch_message(
 void td_dispatch_disconnected(struct td_peer *peer)
 {
 	td_admission_release_connection(peer);
+	td_auth_state_close(&peer->auth_state);
 	peer->closed = true;
 	if (peer->is_worker && !atomic_load(&peer->server->net.stopping)) {
 		/* sh_node_hung_up may complete the last message; the extra count keeps the peer

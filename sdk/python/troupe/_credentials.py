@@ -10,6 +10,7 @@ import ipaddress
 import os
 import re
 import ssl
+import time
 from collections.abc import Iterable
 from typing import Any, NamedTuple, Union
 
@@ -17,6 +18,7 @@ from . import _wire as wire
 
 AROUND = " \t\r\n\ufeff\u00a0\u200b\"'"
 Authority = Union[str, "os.PathLike[str]", None]
+_JWT = re.compile(r"(?a)e[yw][\w-]+\.[\w-]+\.[\w-]{16,}")
 _FILE_MAX = 4 << 20
 _PARTIAL_CHAIN = 0x80000  # ssl.VERIFY_X509_PARTIAL_CHAIN, which has its name from Python 3.10 on
 
@@ -52,7 +54,7 @@ def _load(path: str, source: str) -> str:
         if len(data) <= _FILE_MAX:
             return data.decode("utf-16" if data[:2] in (b"\xff\xfe", b"\xfe\xff") else "utf-8", "replace")
         why = f"{path:.200} has more than {_FILE_MAX} bytes"
-    if re.search(r"(?i)troupe_[0-9a-f]{16}", path):
+    if re.search(r"(?i)troupe_[0-9a-f]{16}", path) or _JWT.fullmatch(path):
         why = "expected the name of a file, found a token; put the token itself in TROUPE_TOKEN"
     raise ValueError(f"{source}: {why}")
 
@@ -78,6 +80,8 @@ def _checked_token(text: str, source: str) -> str:
     text = re.sub(r"(?i)^bearer\s", "", text.strip(AROUND + "\x1a")).strip(AROUND)
     if re.fullmatch(r"(?ai)troupe_[0-9a-f]{48}|as:[a-z0-9._@-]{1,64}", text):
         return text.lower()
+    if _JWT.fullmatch(text):
+        return text
     raise ValueError(f"{source}: a token must be troupe_ and 48 hexadecimal digits; found {len(text)} characters"
                      + ("" if text.lower().startswith("troupe_") else " that do not start with troupe_"))
 
@@ -114,6 +118,8 @@ class Credentials:
     def __init__(self, nodes: Iterable[Address], token: str | None, ca: Authority) -> None:
         token, self._token_file = _token(token)
         self.field = wire.text(2, token)  # of a Batch
+        self._rotates = bool(_JWT.fullmatch(token)) and os.path.isfile(self._token_file)
+        self._reread_at = 0.0
         self._trusted = ""  # the CA as it was last read
         source = "TROUPE_CA" if ca is None else "ca"
         text = (os.environ.get(source, "") if ca is None else os.fspath(ca)).strip(AROUND)
@@ -146,6 +152,13 @@ class Credentials:
             raise ValueError(f"{source}: expected certificates in PEM (-----BEGIN CERTIFICATE-----), found "
                              + ("a damaged certificate" if found else "none")) from None
         self._fingerprint, self._trusted = "", text
+
+    def current_field(self) -> bytes:
+        """Returns `field`. A JWT's file is read once a second, so that its successor is in use before it expires."""
+        if self._rotates and time.monotonic() >= self._reread_at:
+            self._reread_at = time.monotonic() + 1
+            self.refresh()
+        return self.field
 
     def refresh(self) -> Credentials:
         """Reads the files of the token and the CA again. One that is missing or half written changes nothing."""

@@ -159,7 +159,7 @@ class Link(asyncio.BufferedProtocol):
 
     def _send(self, body: bytes) -> int:
         self._id = (self._id + 1) & 0x7fffffff | 0x80000000
-        body = self._credentials.field + body
+        body = self._credentials.current_field() + body
         self._transport.write(self._prefix + struct.pack(">QI", len(body) + 4, self._id) + body)
         return self._id
 

@@ -1,7 +1,7 @@
 // Loads the auth token and the trusted CA certificates from options, environment variables or files. Parsing tolerates
 // what pasting and editors add, such as quotes, white space and byte order marks.
 import { X509Certificate, createHash } from "node:crypto";
-import { readFileSync } from "node:fs";
+import { readFileSync, statSync } from "node:fs";
 import { isIP } from "node:net";
 import { type SecureContext, type TLSSocket, createSecureContext } from "node:tls";
 import { textOf, unlessThrows } from "./log.js";
@@ -20,6 +20,7 @@ export interface CredentialOptions {
   ca?: string | undefined;
 }
 
+const JWT = /^e[yw][\w-]+\.[\w-]+\.[\w-]{16,}$/;
 const PEM = /-----BEGIN CERTIFICATE-----([^-]*)-----END CERTIFICATE-----/g;
 
 function load(path: string, place: string): string {
@@ -28,7 +29,7 @@ function load(path: string, place: string): string {
     data = readFileSync(path);
   } catch (error) {
     const misplaced = "expected the name of a file, found a token; put the token itself in TROUPE_TOKEN";
-    throw new TypeError(`${place}: ${/troupe_[0-9a-f]{16}/i.test(path) ? misplaced : textOf(error)}`);
+    throw new TypeError(`${place}: ${/troupe_[0-9a-f]{16}/i.test(path) || JWT.test(path) ? misplaced : textOf(error)}`);
   }
   const even = data.subarray(0, data.length & ~1);
   const wide = data[0] === 0xff && data[1] === 0xfe ? even : data[0] === 0xfe && data[1] === 0xff && even.swap16();
@@ -51,6 +52,7 @@ const fieldOf = (token: string): Buffer => Buffer.from(new Writer().bytes(2, tok
 function tokenOf(text: string, place: string): string {
   text = bare(text.replace(/^bearer\s/i, ""));
   if (/^(troupe_[0-9a-f]{48}|as:[a-z0-9._@-]{1,64})$/i.test(text)) return text.toLowerCase();
+  if (JWT.test(text)) return text;
   const found = `${text.length} characters${/^troupe_/i.test(text) ? "" : " that do not start with troupe_"}`;
   throw new TypeError(`${place}: a token must be troupe_ and 48 hexadecimal digits; found ${found}`);
 }
@@ -86,6 +88,8 @@ export class Credentials {
   /** The token as a field of Batch. */
   #field: Buffer;
   readonly #tokenPath: string;
+  /** A JWT's file is read once a second, so that its successor is in use before it expires. */
+  #rereadAt: number | undefined;
   readonly #inTheClear: boolean;
   /** True if a configured node uses TLS. */
   readonly #tls: boolean;
@@ -100,6 +104,7 @@ export class Credentials {
     const found = findToken(token);
     this.#field = fieldOf(found.token);
     this.#tokenPath = found.path;
+    if (found.path && JWT.test(found.token) && statSync(found.path).isFile()) this.#rereadAt = 0;
     this.#inTheClear = text.toLowerCase() === "none";
     this.#tls = nodes.some(isTls);
     if (text && !this.#inTheClear) this.#authority = { text, source: ca === undefined ? "TROUPE_CA" : "ca" };
@@ -127,6 +132,10 @@ export class Credentials {
 
   /** Returns a frame that has `head` free bytes, followed by the token and the batch. */
   frame(head: number, batch: Uint8Array): Buffer {
+    if (this.#rereadAt !== undefined && performance.now() >= this.#rereadAt) {
+      this.#rereadAt = performance.now() + 1000;
+      this.reload();
+    }
     const frame = Buffer.allocUnsafe(head + this.#field.length + batch.length);
     frame.set(this.#field, head);
     frame.set(batch, head + this.#field.length);

@@ -1,6 +1,7 @@
 // Shared by all pages: requests to the node, building DOM elements, and following event streams. A
 // page's own script runs only if a user with the permission to see it is signed in, or if the node
 // requires no token.
+import {beginLogin, finishLogin} from "/login.js";
 import {forget, may, recheck, serves, session, signIn} from "/session.js";
 
 // The positions of this page's last write, and of the last event that it was streamed. Reads send them as X-Position,
@@ -275,8 +276,13 @@ function askForToken() {
 	const token = el("input", {id: "token", type: "password", required: true, autocomplete: "current-password"});
 	const form = el("form", {id: "sign-in"}, el("label", {class: "grow"}, "Token", token), el("button", {class: "first"}, "Sign in"));
 	onSubmit(form, wrong, () => signIn(token.value));
-	showInstead(el("h1", null, "Sign in"),
-		el("p", null, "This node needs a token. An administrator creates one with:"),
+	const fail = (error) => wrong.replaceChildren(error.message);
+	const logins = (session.logins ?? []).map((login) => el("p", null, el("button",
+		{type: "button", id: `login-${login.name}`, class: "first", click: () => beginLogin(login).catch(fail)},
+		`Sign in as ${login.name}`)));
+	finishLogin().then((jwt) => jwt && signIn(jwt)).catch(fail);
+	showInstead(el("h1", null, "Sign in"), ...logins,
+		el("p", null, `${logins.length ? "Or use" : "This node needs"} a token. An administrator creates one with:`),
 		el("pre", {tabindex: 0}, "troupe token add NAME --preset read"),
 		form, wrong);
 	return token;
@@ -285,7 +291,7 @@ function askForToken() {
 function showWho() {
 	const click = () => forget().finally(() => location.reload());
 	document.querySelector("header").append(el("span", {id: "who"},
-		el("span", {title: `Signed in as ${session.name}`}, session.name),
+		el("span", {title: `Signed in as ${session.name}`}, session.subject ?? session.name),
 		el("button", {type: "button", id: "sign-out", class: "small", click}, "Sign out")));
 	setInterval(() => document.hidden || recheck(), 5000);
 }

@@ -52,7 +52,7 @@ export const forget = () => fetch(PATH, {method: "DELETE"});
 
 // A pasted token may be surrounded by quotes, whitespace or characters that an HTTP header cannot hold.
 export async function signIn(text) {
-	const [token] = /troupe_[0-9a-z]*/i.exec(text) ?? [];
+	const [token] = /\be[yw][\w-]+\.[\w-]+\.[\w-]+/.exec(text) ?? /troupe_[0-9a-z]*/i.exec(text) ?? [];
 	if (!token) {
 		throw new Error("That is not a token: tokens begin with troupe_.");
 	}
