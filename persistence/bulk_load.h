@@ -14,8 +14,10 @@ struct ps_bulk_load;
 
 /* Starts a bulk load into a store, which is borrowed. It must have been opened with
  * ps_store_options.leave_tail. The records are indexed the next time it is opened without that
- * option. */
-struct ps_bulk_load *ps_bulk_load_new(struct ps_store *store);
+ * option. `checkpoints` is false if the store has a checkpointer thread. */
+struct ps_bulk_load *ps_bulk_load_new(struct ps_store *store, bool checkpoints);
+/* Returns the offset of the log's last record, buffered or not. */
+uint64_t ps_bulk_load_last(const struct ps_bulk_load *fill, uint32_t log);
 void ps_bulk_load_free(struct ps_bulk_load *fill); /* does nothing if the pointer is NULL */
 /* Appends a copy of the record to the given log. */
 RT_NODISCARD rt_err ps_bulk_load_add(

@@ -549,12 +549,25 @@ const struct tr_command tr_commands[] = {
 		1, 1, 0, tr_backup_expired},
 	{"restore", "BACKUP", "restore a cluster or one entity to a point in time",
 		"Writes the data directory of a new one-node cluster, which other nodes can\n"
-		"join. With --only, copies one entity into a running cluster instead.\n",
+		"join. With --only, copies one entity into a running cluster instead.\n"
+		"BACKUP may be the directory of a standby, which saves the download.\n",
 		"troupe restore /backup/shop --data ./restored\n"
 		"troupe restore /backup/shop --data ./restored --at 2026-11-29T12:00:00Z\n"
-		"troupe restore /backup/shop --only order/17 --as order/17-copy\n",
+		"troupe restore /backup/shop --only order/17 --as order/17-copy\n"
+		"troupe restore /backup/shop --data ./standby --follow\n",
 		1, 1, TR_FLAG_CLIENT | TR_FLAG_RESTORE | TR_FLAG_DECRYPT | TR_FLAG_JSON,
 		tr_restore},
+	{"standby status", "DIR", "show how far a standby has followed its backup",
+		"DIR is the --data of restore --follow. Exits with 1 if the standby has stopped,\n"
+		"is failing or is catching up.\n",
+		"troupe standby status ./standby\n", 1, 1, TR_FLAG_JSON | TR_FLAG_WATCH,
+		tr_standby_status},
+	{"standby promote", "DIR", "turn a standby into the first node of a new cluster",
+		"Ends the backup, so that the old cluster can no longer write to it, and restores\n"
+		"the rest, whatever --delay says. It does not stop the old cluster. For a drill,\n"
+		"use troupe restore DIR --data OTHER instead.\n",
+		"troupe standby promote ./standby\n", 1, 1,
+		TR_FLAG_PROMOTE | TR_FLAG_DECRYPT | TR_FLAG_JSON, tr_standby_promote},
 	{"import", "[FILE]", "import a history of events from JSON lines or CSV",
 		"Reads what `troupe feed` prints, or the same columns as CSV: type, id, seq,\n"
 		"event, version, data, timeMs or time, tags, metadata, traceparent. Without\n"

@@ -63,6 +63,9 @@ enum tr_exit tr_backup(const struct tr_options *options);
 enum tr_exit tr_backup_expired(const struct tr_options *options);
 enum tr_exit tr_backup_list(const struct tr_options *options);
 enum tr_exit tr_backup_verify(const struct tr_options *options);
+enum tr_exit tr_standby_follow(const struct tr_options *options, const char *path);
+enum tr_exit tr_standby_status(const struct tr_options *options);
+enum tr_exit tr_standby_promote(const struct tr_options *options);
 enum tr_exit tr_restore(const struct tr_options *options);
 
 /* ---- cluster/ ---- */

@@ -21,7 +21,7 @@ static const struct help_section {
 	{"Timers, schedules and effects (outbox)", {"timers", "schedule", "effects"}},
 	{"Workers and releases", {"work", "rehearse", "release"}},
 	{"Nodes and clusters", {"status", "usage", "cluster", "verify"}},
-	{"Backup, restore and import", {"backup", "restore", "import"}},
+	{"Backup, restore and import", {"backup", "restore", "standby", "import"}},
 	{"Removing data", {"delete", "erase", "redact", "keep", "sweep"}},
 	{"Connections and access control",
 		{"context", "login", "logout", "token", "whoami", "audit"}},

@@ -158,7 +158,7 @@ struct tr_options {
 	} token;
 	struct {
 		const char *at, *only, *as, *keep, *keys, *master_key;
-		uint64_t number, interval_ms;
+		uint64_t number, interval_ms, delay_ms;
 		bool no_throttle, moved, full, undo_erasures;
 	} backup;
 	struct {
@@ -245,6 +245,7 @@ struct tr_command {
 #define TR_FLAG_FIND      UINT64_C(0x4000000000000)    /* --find */
 #define TR_FLAG_KINDS     UINT64_C(0x8000000000000)    /* --kinds */
 #define TR_FLAG_CONTEXT   UINT64_C(0x2000000000000000) /* --url --ca --token-file, to be saved */
+#define TR_FLAG_PROMOTE   UINT64_C(0x20000000000000)   /* --at --accept-loss */
 #define TR_FLAG_FORCE     UINT64_C(0x20000000000)
 
 /* The table of subcommands. The last entry has a NULL name. */

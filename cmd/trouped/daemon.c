@@ -13,6 +13,7 @@
 #include "cmd/trouped/consumers/consumers.h"
 #include "cmd/trouped/shutdown.h"
 #include "persistence/files.h"
+#include "persistence/standby.h"
 #include "persistence/store.h"
 #include "proto/token.h"
 #include "proto/troupe.pb-c.h"
@@ -433,6 +434,11 @@ rt_err td_daemon_start(struct td_daemon *server, struct rt_errinfo *info)
 	RT_TRY(fill_registry(server, info));
 	RT_TRY(name_projections(server, info));
 	name_instance(server);
+	if (ps_file_size(config->data, "/" PS_STANDBY_STATE) > 0) {
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"%s is a standby; troupe standby promote makes it a node's data directory",
+			config->data);
+	}
 	RT_TRY(open_traces(server, info));
 	RT_TRY(make_effects(server, info));
 	RT_TRY(td_certs_open(config, server->feed, &server->certs, info));

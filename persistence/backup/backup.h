@@ -111,6 +111,8 @@ struct ps_backup {
 	bool newest_only;
 	/* True if the last part is followed by one that is being written or was abandoned. */
 	bool unfinished;
+	/* The id of the standby whose promotion has sealed the backup, as of the last listing; or 0. */
+	uint64_t sealed_by;
 	struct ps_backup_files *files;
 };
 
@@ -126,6 +128,11 @@ RT_NODISCARD rt_err ps_backup_open_newest(
 /* Like ps_backup_open_newest, but for the part with this number. */
 RT_NODISCARD rt_err ps_backup_open_part(
 	const char *path, uint32_t number, struct ps_backup **out, struct rt_errinfo *info);
+/* For a reader that follows a directory file by file: replaces the loaded parts by the file that has
+ * part `number`, whose records can be read after ps_backup_unlock. `full` prefers a full copy.
+ * Returns RT_E_AGAIN if the part is not written yet, and RT_E_NOTFOUND if its file is gone. */
+RT_NODISCARD rt_err ps_backup_load_one(
+	struct ps_backup *backup, uint32_t number, bool full, struct rt_errinfo *info);
 /* Closes the backup, abandoning an unfinished part. Does nothing if backup is NULL. */
 void ps_backup_close(struct ps_backup *backup);
 /* Returns the last part that was read or written, or NULL if there is none. */
@@ -212,5 +219,14 @@ RT_NODISCARD rt_err ps_backup_confirm(
 	struct ps_backup *backup, bool whole, struct rt_errinfo *info);
 /* Abandons an unfinished part, and reads the newest one again. Keeps the lock. */
 RT_NODISCARD rt_err ps_backup_refresh(struct ps_backup *backup, struct rt_errinfo *info);
+
+/* Makes every writer of a directory fail from now on, by taking the next part's name for a small
+ * file, the seal. It needs no lock, and may be repeated. Returns RT_E_EXISTS if another standby has
+ * sealed the backup. */
+RT_NODISCARD rt_err ps_backup_seal(
+	struct ps_backup *backup, uint64_t standby, struct rt_errinfo *info);
+/* Returns RT_E_EXISTS, with advice for a writer, if the last listing has found a seal. */
+RT_NODISCARD rt_err ps_backup_check_unsealed(
+	const struct ps_backup *backup, struct rt_errinfo *info);
 
 #endif

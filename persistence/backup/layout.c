@@ -227,6 +227,11 @@ bool ps_part_table_decode(struct rt_bytes table, const struct ps_part_head *head
 		good = layout_take_block(&at, head->log_count, part);
 	}
 	good = good && layout_take_earlier(&at, head, part);
+	for (uint32_t i = 0; good && alone && i < head->block_count; i++) {
+		const size_t log = part->blocks[i].log;
+		part->blocks[i].first +=
+			rt_get_le(ends + log * END_BYTES + 16, 8) - part->ends[log].offset;
+	}
 	for (uint32_t i = 0; good && i < head->log_count; i++) {
 		struct ps_backup_end *end = &part->ends[i];
 		end->first_asked = layout_take(&ends, 8);

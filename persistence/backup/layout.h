@@ -65,8 +65,7 @@ uint64_t ps_part_table_size(const struct ps_part_head *head);
 struct rt_bytes ps_part_table_encode(const struct ps_backup_part *part, uint32_t log_count);
 /* Decodes a part's block table. part->ends has each log's last offset: in the previous part on
  * entry, and in this part on return. Returns false if the table contradicts those offsets or the
- * header. If `alone` is set, the previous part is unknown and the offsets start as zeros, so the
- * blocks' offsets are meaningless. */
+ * header. If `alone` is set, the previous part is unknown and the offsets start as zeros. */
 bool ps_part_table_decode(struct rt_bytes table, const struct ps_part_head *head, bool alone,
 	struct ps_backup_part *part);
 /* Returns the bytes that tie an encrypted block to its place: its part, log and offsets. */
@@ -101,6 +100,9 @@ RT_NODISCARD rt_err ps_keys_wrap(const struct ps_backup *backup, struct ps_backu
 	struct ps_cipher **out, struct rt_errinfo *info);
 /* Returns a cipher with the key that the part stores, or NULL if that key was altered. */
 struct ps_cipher *ps_keys_unwrap(const struct ps_backup *backup, const struct ps_backup_part *part);
+/* ---- seal.c ---- */
+/* Sets backup->sealed_by from the listing, and removes the seal from the listing. */
+RT_NODISCARD rt_err ps_seal_find(struct ps_backup *backup, struct rt_errinfo *info);
 /* ---- write.c ---- */
 /* Starts a merged file that substitutes for all loaded parts but the first. */
 RT_NODISCARD rt_err ps_backup_begin_merged(struct ps_backup *backup, struct rt_errinfo *info);

@@ -315,6 +315,29 @@ rt_err ps_backup_load_range(
 	return backup_load_parts(backup, before, last, true, info);
 }
 
+rt_err ps_backup_load_one(
+	struct ps_backup *backup, uint32_t number, bool full, struct rt_errinfo *info)
+{
+	struct ps_backup_files *files = backup->files;
+	const struct ps_listing *listing = &files->listing;
+	ps_backup_drop_parts(backup);
+	backup->newest_only = false;
+	ps_cipher_free(files->cipher);
+	files->cipher = NULL;
+	rt_err err = backup_find_part(backup, ps_listing_find(listing, number, full), true, info);
+	for (uint32_t i = 0; err != RT_OK && i < (err == RT_E_AGAIN ? LOAD_ATTEMPTS : 1); i++) {
+		RT_TRY(ps_storage_list(backup, info));
+		if (number == listing->highest + 1) {
+			return RT_E_AGAIN;
+		}
+		err = backup_find_part(backup, ps_listing_find(listing, number, full), true, info);
+	}
+	return err != RT_E_AGAIN
+		       ? err
+		       : rt_errinfo_set(info, RT_E_NOTFOUND, "%s/%06u" PS_PART_ENDING " is missing",
+				 backup->path, number);
+}
+
 /* Returns the number of the full backup that a part builds on. A part that was written during a full
  * copy outlives the set that it names, and then builds on that copy. */
 static uint32_t backup_find_first(
@@ -377,6 +400,7 @@ static rt_err backup_confirm_once(struct ps_backup *backup, bool whole, struct r
 	const struct ps_listing *listing = &backup->files->listing;
 	const struct ps_backup_part *last = ps_backup_last(backup);
 	RT_TRY(ps_storage_list(backup, info));
+	RT_TRY(ps_backup_check_unsealed(backup, info));
 	if (listing->highest > last->number) {
 		return rt_errinfo_set(info, RT_E_FENCED,
 			"%s: another troupe backup is writing there", backup->path);

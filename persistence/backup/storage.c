@@ -9,11 +9,15 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <inttypes.h>
+#include <stdio.h>
 #include <sys/file.h>
 #include <sys/resource.h>
 #include <unistd.h>
 
 #include "persistence/files.h"
+#include "runtime/base/file.h"
+#include "runtime/base/hash.h"
 #include "runtime/base/text.h"
 
 #define LOCK        "lock"
@@ -98,7 +102,7 @@ rt_err ps_storage_list(struct ps_backup *backup, struct rt_errinfo *info)
 				   ? ps_bucket_list(bucket, ps_listing_add, listing, info)
 				   : ps_storage_scan(backup->path, ps_listing_add, listing, info);
 	ps_listing_finish(listing);
-	return err;
+	return err == RT_OK ? ps_seal_find(backup, info) : err;
 }
 
 rt_err ps_storage_remove(
@@ -366,6 +370,9 @@ rt_err ps_storage_create(struct ps_backup *backup, struct rt_bytes head, struct 
 	RT_ASSERT(storage->lock >= 0 || ps_part_is_substitute(&part->traits));
 	char *path = backup->is_dir ? ps_path(backup->path, storage_unfinished(backup))
 				    : ps_concat(backup->path, "");
+	if (backup->is_dir) {
+		(void)unlink(path); /* After a crash it may be a second link to a finished part. */
+	}
 	storage->write_fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
 	const rt_err err =
 		storage->write_fd >= 0 && ftruncate(storage->write_fd, (off_t)part->at) == 0
@@ -393,23 +400,73 @@ rt_err ps_storage_append(struct ps_backup *backup, struct rt_bytes bytes, struct
 	return RT_OK;
 }
 
+/* Renames a file unless the name is taken. NFS lacks the flag for that, and FAT lacks links too. */
+static rt_err storage_rename_new(
+	const char *dir, const char *from, const char *to, struct rt_errinfo *info)
+{
+	if (renameat2(AT_FDCWD, from, AT_FDCWD, to, RENAME_NOREPLACE) == 0) {
+		return ps_dir_sync(dir, info);
+	}
+	if (errno != EINVAL && errno != ENOSYS && errno != EEXIST && errno != EOPNOTSUPP &&
+		errno != EPERM) {
+		return ps_file_failed(info, "rename to", to, -errno);
+	}
+	if (link(from, to) == 0) {
+		return ps_file_remove(dir, storage_name_of(from), info);
+	}
+	return ps_exists(to) ? RT_E_EXISTS : ps_dir_rename(dir, from, to, info);
+}
+
+rt_err ps_storage_put_new(const struct ps_backup *backup, const struct ps_listed *file,
+	struct rt_bytes content, struct rt_errinfo *info)
+{
+	struct ps_bucket *bucket = backup->files->storage->bucket;
+	char *path = ps_names_part_path(backup->path, file);
+	rt_err err;
+	if (bucket != NULL) {
+		struct ps_upload *upload = ps_upload_new(bucket, storage_name_of(path));
+		err = ps_upload_append(upload, content, info);
+		err = err == RT_OK ? ps_upload_finish(upload, content, info) : err;
+		ps_upload_free(upload);
+	} else {
+		char *fresh = RT_MUST(rt_text_format("%s/unfinished-%016" PRIx64, backup->path,
+			rt_hash(content.data, content.size)));
+		err = rt_file_write_synced(fresh, content, 0644) == 0
+			      ? storage_rename_new(backup->path, fresh, path, info)
+			      : ps_file_failed(info, "write", fresh, -errno);
+		(void)unlink(fresh);
+		free(fresh);
+	}
+	free(path);
+	return err;
+}
+
+static rt_err storage_explain_taken(rt_err err, const char *path, struct rt_errinfo *info)
+{
+	return err != RT_E_EXISTS ? err
+				  : rt_errinfo_set(info, RT_E_FENCED,
+					    "%s: another troupe backup has written this file "
+					    "first, or a promotion",
+					    path);
+}
+
 rt_err ps_storage_publish(struct ps_backup *backup, struct rt_bytes head, struct rt_errinfo *info)
 {
 	struct ps_storage *storage = backup->files->storage;
 	const char *path = backup->files->next.path;
 	if (storage->upload != NULL) {
-		const rt_err err = ps_upload_finish(storage->upload, head, info);
-		return err != RT_E_EXISTS
-			       ? err
-			       : rt_errinfo_set(info, RT_E_FENCED,
-					 "%s: another troupe backup has written this file first",
-					 path);
+		return storage_explain_taken(
+			ps_upload_finish(storage->upload, head, info), path, info);
 	}
 	RT_TRY(storage_put_head(backup, head, info));
 	char *dir = storage_dir_of(backup);
 	char *unfinished = ps_path(dir, storage_unfinished(backup));
-	const rt_err err = backup->is_dir ? ps_dir_rename(dir, unfinished, path, info)
-					  : ps_dir_sync(dir, info);
+	const rt_err err =
+		!backup->is_dir ? ps_dir_sync(dir, info)
+		: ps_part_is_substitute(&backup->files->next.traits)
+			? ps_dir_rename(dir, unfinished, path, info)
+			: storage_explain_taken(
+				  storage_rename_new(dir, unfinished, path, info), path, info);
 	free(unfinished);
 	free(dir);
 	if (err == RT_OK) {

@@ -51,5 +51,8 @@ RT_NODISCARD rt_err ps_storage_publish(
 	struct ps_backup *backup, struct rt_bytes head, struct rt_errinfo *info);
 /* Ends the writing, and removes the part unless it is published. */
 void ps_storage_abandon(struct ps_backup *backup);
+/* Writes a small file into a directory at once. Returns RT_E_EXISTS if its name is taken. */
+RT_NODISCARD rt_err ps_storage_put_new(const struct ps_backup *backup, const struct ps_listed *file,
+	struct rt_bytes content, struct rt_errinfo *info);
 
 #endif

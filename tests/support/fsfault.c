@@ -332,6 +332,13 @@ EXPORT int rename(const char *from, const char *to)
 	return (int)answer(mode, prevents(mode) ? 0 : real(from, to));
 }
 
+EXPORT int renameat2(int from_dir, const char *from, int to_dir, const char *to, unsigned int flags)
+{
+	REAL(renameat2)
+	enum mode mode = judge(OP_RENAME, -1, to);
+	return (int)answer(mode, prevents(mode) ? 0 : real(from_dir, from, to_dir, to, flags));
+}
+
 /* glibc's open is variadic; its mode counts only when a file may be made. */
 static unsigned int mode_of(int flags, va_list more)
 {

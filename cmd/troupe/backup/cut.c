@@ -102,7 +102,9 @@ static bool walk_see_next(struct walk *walk, const struct tr_stored *stored)
 	cut->causes += !belongs;
 	cut->ends[stored->shard] = stored->offset;
 	walk_want_causes(walk, stored);
-	walk->err = cut->take(cut->arg, stored, walk->info);
+	if (cut->known == NULL || stored->offset > cut->known[stored->shard]) {
+		walk->err = cut->take(cut->arg, stored, walk->info);
+	}
 	return walk->err == RT_OK;
 }
 
@@ -253,6 +255,22 @@ static rt_err cut_see_orders(struct walk *walk)
 	return RT_OK;
 }
 
+/* Skips the known records whose causes the restore point includes anyway. The causes of a part's
+ * first round lie within the first round of the next part (struct ps_backup_end). */
+static void cut_skip_known(struct tr_cut *cut)
+{
+	const struct ps_backup_part *parts = cut->backup->parts, *next = parts + cut_last_part(cut);
+	for (uint32_t i = 0; i < cut_shards(cut); i++) {
+		while (next > parts && next->ends[i].first_asked > cut->point->least[i]) {
+			next--;
+		}
+	}
+	for (uint32_t i = 0; next > parts && i < cut_shards(cut); i++) {
+		const uint64_t settled = next[-1].ends[i].first_asked;
+		cut->ends[i] = settled < cut->known[i] ? settled : cut->known[i];
+	}
+}
+
 rt_err tr_cut_make(struct tr_cut *cut, struct rt_errinfo *info)
 {
 	struct walk walk = {.cut = cut,
@@ -261,6 +279,9 @@ rt_err tr_cut_make(struct tr_cut *cut, struct rt_errinfo *info)
 	rt_err err = RT_OK;
 	cut->ends = RT_MUST(calloc(cut_shards(cut), sizeof(*cut->ends)));
 	cut->orders = (struct tr_orders){.ends = cut->ends, .shard_count = cut_shards(cut)};
+	if (cut->known != NULL) {
+		cut_skip_known(cut);
+	}
 	for (bool first = true; err == RT_OK && (first || cut_lacks(&walk)); first = false) {
 		err = cut_grow(&walk, first);
 		err = err == RT_OK && !cut_lacks(&walk) ? cut_see_orders(&walk) : err;

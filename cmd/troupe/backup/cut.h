@@ -18,12 +18,15 @@
 #include "cmd/troupe/backup/restore_point.h"
 
 struct tr_cut {
-	/* The caller sets these four fields. */
+	/* The caller sets these five fields. */
 	struct ps_backup *backup;
 	struct tr_point *point;
 	/* Called once for each record of the cut. The records of one shard come in log order. */
 	rt_err (*take)(void *arg, const struct tr_stored *stored, struct rt_errinfo *info);
 	void *arg;
+	/* NULL, or for each shard the offset up to which the caller has the records already. `take`
+	 * does not get those. No offset may exceed point->least. */
+	const uint64_t *known;
 
 	uint64_t *ends; /* for each shard, the last offset in the cut */
 	/* The number of records after the restore point that the cut includes anyway, because other

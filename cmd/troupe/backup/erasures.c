@@ -144,11 +144,13 @@ static rt_err erasures_scan_backup(struct erasures_scan *scan, struct ps_backup 
 	RT_TRY(ps_backup_read(backup, backup->log_count - 1, 1, erasures_visit_meta, scan, info));
 	for (scan->shard = 0; scan->shard < scan->erasures->shard_count; scan->shard++) {
 		scan->least = point->least[scan->shard];
-		const uint64_t from = scan->has_patches ? 1 : scan->least + 1;
+		const uint64_t from =
+			scan->has_patches && !point->has_standby ? 1 : scan->least + 1;
 		RT_TRY(ps_backup_read(backup, scan->shard, from, erasures_visit, scan, info));
 		/* The shard can have patches although the meta group's log has no erasure yet. Each
 		 * patch builds on earlier ones, so reread the shard from its start. */
-		if (from > 1 && scan->erasures->patches[scan->shard].count > 0) {
+		if (from > 1 && !point->has_standby &&
+			scan->erasures->patches[scan->shard].count > 0) {
 			RT_TRY(ps_backup_read(backup, scan->shard, 1, erasures_visit, scan, info));
 		}
 	}
@@ -262,8 +264,9 @@ bool tr_erasures_read(struct tr_erasures *erasures, const struct tr_options *opt
 	 * which person an erased value belongs to. */
 	const bool goes_on = newest == RT_OK && erasures->newest != NULL &&
 			     erasures->newest->parts[0].number == backup->parts[0].number;
-	err = err == RT_OK ? erasures_draft(&scan, goes_on ? erasures->newest : backup, &info)
-			   : err;
+	err = err == RT_OK && !point->has_standby
+		      ? erasures_draft(&scan, goes_on ? erasures->newest : backup, &info)
+		      : err;
 	if (erasures_may_retry(err) || erasures_may_retry(newest)) {
 		tr_terminal_error("%s", info.text);
 		return false;
@@ -411,6 +414,23 @@ void tr_erasures_list_later_types(
 			(void)ps_pid_table_put(out, type);
 		}
 	}
+}
+
+rt_err tr_erasures_note_stored(
+	struct tr_erasures *erasures, struct ps_store *store, struct rt_errinfo *info)
+{
+	struct erasures_entity *entity;
+	for (size_t cursor = 0;
+		(entity = ps_pid_table_next(&erasures->entities, &cursor)) != NULL;) {
+		struct ps_offsets first = {.max = 1};
+		const rt_err err = ps_store_index(store,
+			&(struct ps_id){.shard = entity->shard, .pid = entity->pid}, 1, &first,
+			info);
+		entity->is_restored = first.count > 0;
+		free(first.at);
+		RT_TRY(err);
+	}
+	return RT_OK;
 }
 
 bool tr_erasures_exist(const struct tr_erasures *erasures)

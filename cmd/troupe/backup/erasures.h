@@ -41,6 +41,9 @@ RT_NODISCARD rt_err tr_erasures_apply(
  * records below next->offset. */
 RT_NODISCARD rt_err tr_erasures_apply_next(struct tr_erasures *erasures, struct ps_backup *backup,
 	const uint64_t *ends, struct tr_stored *next, struct rt_errinfo *info);
+/* Counts the entities that a standby's store already has as restored, for the report. */
+RT_NODISCARD rt_err tr_erasures_note_stored(
+	struct tr_erasures *erasures, struct ps_store *store, struct rt_errinfo *info);
 /* Appends how many entities were erased again, and which deleted entities the restore brings back,
  * as text or JSON members. `ends` has the last restored offset of each shard. */
 void tr_erasures_report(

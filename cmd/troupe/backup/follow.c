@@ -248,7 +248,7 @@ static enum tr_exit following_resume(struct following *following)
 	}
 	const struct ps_backup_part *last = ps_backup_last(job->backup);
 	const uint64_t writer = last != NULL ? last->traits.follower : 0;
-	if (writer != 0 && writer != job->follower) {
+	if (job->backup->sealed_by == 0 && writer != 0 && writer != job->follower) {
 		return TR_FAIL(TR_REFUSED,
 			"another troupe backup --follow has taken over %s, so this one ends",
 			job->path);

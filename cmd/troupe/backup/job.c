@@ -381,6 +381,9 @@ enum tr_exit tr_backup_job_check(struct tr_backup_job *job)
 	struct rt_errinfo info = {0};
 	const struct ps_backup *backup = job->backup;
 	RT_ASSERT(backup != NULL);
+	if (ps_backup_check_unsealed(backup, &info) != RT_OK) {
+		return tr_backup_end(RT_E_EXISTS, &info);
+	}
 	if (backup->part_count > 0 && (strcmp(backup->cluster, job->cluster) != 0 ||
 					      backup->log_count != job->shards + 1)) {
 		return TR_FAIL(TR_USAGE,

@@ -1,4 +1,4 @@
-/* restore.c - troupe restore: turns a cut of a backup (cut.h) into the data of a new cluster's
+/* restore.c - troupe restore and troupe standby promote: turn a cut of a backup (cut.h) into the data of a new cluster's
  * first node. The store is built in a temporary directory, and renamed into place when complete. */
 #include <errno.h>
 #include <fcntl.h>
@@ -11,6 +11,7 @@
 #include "cmd/troupe/backup/copy_entity.h"
 #include "cmd/troupe/backup/list.h"
 #include "cmd/troupe/backup/restore_store.h"
+#include "cmd/troupe/backup/standby_dir.h"
 #include "cmd/troupe/client.h"
 #include "cmd/troupe/commands.h"
 #include "cmd/troupe/terminal.h"
@@ -22,6 +23,26 @@
 #include "sharding/node/node.h"
 
 #define BESIDE "restoring"
+
+/* The standby that a restore starts from, whose store is locked. */
+struct restore_source {
+	const char *data; /* NULL if there is none */
+	int locks;
+	bool promotes;
+	struct tr_standby_state state;
+};
+
+static rt_err restore_clone(
+	const struct restore_source *source, const char *beside, struct rt_errinfo *info)
+{
+	char *dir = ps_path(source->data, PS_STANDBY_DIR);
+	const rt_err err = ps_standby_clone(dir, beside, info);
+	free(dir);
+	if (!source->promotes) {
+		tr_standby_leave_store(source->locks);
+	}
+	return err;
+}
 
 static rt_err restore_make(struct tr_restoring *restoring, const char *dir, const char *beside,
 	struct rt_errinfo *info)
@@ -53,7 +74,8 @@ static rt_err restore_clear(const char *beside, struct rt_errinfo *info)
 		       : ps_file_failed(info, "remove", beside, -errno);
 }
 
-static rt_err restore_run(struct tr_restoring *restoring, const char *dir, struct rt_errinfo *info)
+static rt_err restore_run(struct tr_restoring *restoring, const struct restore_source *source,
+	const char *dir, struct rt_errinfo *info)
 {
 	tr_backup_warn_of_parents(dir);
 	RT_TRY(ps_dir_make(dir, info));
@@ -71,8 +93,15 @@ static rt_err restore_run(struct tr_restoring *restoring, const char *dir, struc
 			"%s already has the data of a node, which a restore never replaces: move "
 			"it aside, or name a new directory",
 			dir);
+	} else if (!source->promotes && tr_standby_exists(dir)) {
+		err = rt_errinfo_set(info, RT_E_EXISTS,
+			"%s is a standby: run troupe standby promote, or name a new directory",
+			dir);
 	} else if ((err = restore_clear(beside, info)) == RT_OK) {
-		err = restore_make(restoring, dir, beside, info);
+		err = restoring->cut.point->has_standby ? restore_clone(source, beside, info)
+							: RT_OK;
+		err = err == RT_OK ? restore_make(restoring, dir, beside, info) : err;
+		err = err == RT_OK && source->promotes ? tr_standby_remove(dir, info) : err;
 		rt_err cleared = restore_clear(beside, err == RT_OK ? info : NULL);
 		err = err == RT_OK ? cleared : err;
 	}
@@ -96,6 +125,9 @@ static void restore_print(
 			cut->backup->parts[cut->part].number, restoring->records, cut->causes);
 		tr_backup_add_position(&line, cut->ends, cut->backup->log_count - 1);
 		tr_erasures_report(restoring->erasures, cut->ends, true, &line);
+		if (cut->known != NULL) {
+			pr_json_bool(&line, "fromStandby", true);
+		}
 		pr_json_uint(&line, "heldRuns", restoring->recovered.runs.held);
 		pr_json_uint(&line, "heldTimers", restoring->held.count);
 		tr_lost_parts_report(
@@ -155,8 +187,10 @@ static void restore_check_owner(const char *dir)
 	free(parent);
 }
 
-static enum tr_exit restore_data(const struct tr_options *options, struct ps_backup *backup,
-	struct tr_point *point, struct tr_erasures *erasures)
+/* Clears point->has_standby if the restore has to be repeated without the standby's store. */
+static enum tr_exit restore_data(const struct tr_options *options,
+	const struct restore_source *source, struct ps_backup *backup, struct tr_point *point,
+	struct tr_erasures *erasures)
 {
 	struct rt_errinfo info = {0};
 	char buffer[PATH_MAX];
@@ -164,10 +198,15 @@ static enum tr_exit restore_data(const struct tr_options *options, struct ps_bac
 	struct tr_restoring restoring;
 	tr_restoring_init(
 		&restoring, options, (struct tr_cut){.backup = backup, .point = point}, erasures);
-	const rt_err err = restore_run(&restoring, dir, &info);
+	const rt_err err = restore_run(&restoring, source, dir, &info);
 	if (err == RT_OK) {
 		restore_print(options, &restoring, dir);
 		restore_check_owner(dir);
+	} else if (point->has_standby && (restoring.unfit != NULL || err == RT_E_CORRUPT)) {
+		const struct rt_errinfo why = info;
+		(void)rt_errinfo_set(&info, err, "%s, so the whole backup is restored",
+			restoring.unfit != NULL ? restoring.unfit : why.text);
+		point->has_standby = false;
 	}
 	tr_restoring_done(&restoring);
 	return tr_backup_end(err, &info);
@@ -219,27 +258,122 @@ static rt_err restore_open(const struct tr_options *options, const char *path,
 	return RT_OK;
 }
 
-enum tr_exit tr_restore(const struct tr_options *options)
+/* Seals the backup once the options are known to be good, and reads it again if it has grown. */
+static rt_err restore_seal(const struct tr_options *options, const struct restore_source *source,
+	struct ps_backup **backup, struct tr_point *point, struct rt_errinfo *info)
+{
+	RT_TRY(ps_backup_seal(*backup, source->state.id, info));
+	if (!ps_backup_has_files(*backup, ps_backup_last(*backup)->number + 1, UINT32_MAX)) {
+		return RT_OK;
+	}
+	tr_point_done(point);
+	ps_backup_close(*backup);
+	*backup = NULL;
+	return restore_open(options, source->state.backup, backup, point, info);
+}
+
+/* *has_standby says whether to start from the standby's store, and is cleared if that has failed
+ * where a restore without it may succeed. */
+static enum tr_exit restore_attempt(const struct tr_options *options, const char *path,
+	const struct restore_source *source, bool *has_standby)
 {
 	struct ps_backup *backup = NULL;
 	struct tr_point point = {0};
 	struct rt_errinfo info = {0};
-	char buffer[PATH_MAX];
-	const char *path = tr_backup_path(options->words[0], buffer);
-	if (path == NULL) {
-		return TR_USAGE;
+	rt_err err = restore_open(options, path, &backup, &point, &info);
+	if (err == RT_OK && (*has_standby || source->promotes)) {
+		err = tr_standby_check(&source->state, backup, &info);
 	}
-	enum tr_exit code =
-		tr_backup_end(restore_open(options, path, &backup, &point, &info), &info);
-	if (code == TR_DONE && backup != NULL) {
+	if (err == RT_OK && source->promotes) {
+		err = restore_seal(options, source, &backup, &point, &info);
+	}
+	enum tr_exit code = tr_backup_end(err, &info);
+	if (code == TR_DONE && *has_standby && point.time_ms == 0) {
+		/* Without a time, it is unknown which erasures follow the point. */
+		tr_terminal_error("--at is a feed position, so the whole backup is restored");
+		*has_standby = false;
+	} else if (code == TR_DONE && backup != NULL) {
 		struct tr_erasures erasures;
-		code = !tr_erasures_read(&erasures, options, backup, &point)
-			       ? TR_UNAVAILABLE
-			       : (options->backup.only != NULL ? tr_copy_entity : restore_data)(
-					 options, backup, &point, &erasures);
+		point.has_standby = *has_standby;
+		code = !tr_erasures_read(&erasures, options, backup, &point) ? TR_UNAVAILABLE
+		       : options->backup.only != NULL
+			       ? tr_copy_entity(options, backup, &point, &erasures)
+			       : restore_data(options, source, backup, &point, &erasures);
+		*has_standby = point.has_standby;
 		tr_erasures_done(&erasures);
 	}
 	tr_point_done(&point);
 	ps_backup_close(backup);
 	return code;
+}
+
+static enum tr_exit restore_from_locked(
+	struct tr_options options, const struct restore_source *source)
+{
+	const struct tr_standby_state *state = &source->state;
+	if (options.backup.keys == NULL && options.backup.master_key == NULL) {
+		options.backup.keys = state->keys[0] != '\0' ? state->keys : NULL;
+		options.backup.master_key = state->master_key[0] != '\0' ? state->master_key : NULL;
+	}
+	bool has_standby = state->number != 0 && options.backup.only == NULL &&
+			   options.backup.number == 0 && !options.backup.undo_erasures &&
+			   !options.cluster.accept_loss;
+	const enum tr_exit code =
+		has_standby ? restore_attempt(&options, state->backup, source, &has_standby)
+			    : TR_DONE;
+	if (has_standby) {
+		return code;
+	}
+	if (!source->promotes) {
+		tr_standby_leave_store(source->locks);
+	}
+	return restore_attempt(&options, state->backup, source, &has_standby);
+}
+
+static enum tr_exit restore_from_standby(
+	const struct tr_options *options, const char *data, bool promotes)
+{
+	struct restore_source source = {.data = data, .promotes = promotes};
+	struct rt_errinfo info = {0};
+	rt_err err = tr_standby_read(data, &source.state, &info);
+	if (err != RT_OK || (err = tr_standby_open_locks(data, &source.locks, &info)) != RT_OK) {
+		return tr_backup_end(err, &info);
+	}
+	err = tr_standby_take_store(source.locks, &info);
+	err = err == RT_OK ? tr_standby_read(data, &source.state, &info) : err;
+	enum tr_exit code = tr_backup_end(err, &info);
+	if (code == TR_DONE && sh_node_has_data(data)) {
+		tr_terminal_error("%s was promoted already; start trouped with this --data", data);
+		code = promotes ? tr_backup_end(tr_standby_remove(data, &info), &info) : TR_USAGE;
+	} else if (code == TR_DONE) {
+		code = restore_from_locked(*options, &source);
+	}
+	(void)close(source.locks);
+	return code;
+}
+
+enum tr_exit tr_standby_promote(const struct tr_options *options)
+{
+	struct tr_options in_place = *options;
+	in_place.endpoint.data = options->words[0];
+	return restore_from_standby(&in_place, options->words[0], true);
+}
+
+enum tr_exit tr_restore(const struct tr_options *options)
+{
+	char buffer[PATH_MAX];
+	const char *path = tr_backup_path(options->words[0], buffer);
+	if (path == NULL) {
+		return TR_USAGE;
+	}
+	if (options->follow) {
+		return tr_standby_follow(options, path);
+	}
+	if (options->backup.delay_ms != 0 || options->backup.interval_ms != 0 ||
+		options->work.health != NULL) {
+		return TR_FAIL(TR_USAGE, "--delay, --interval and --health need --follow");
+	}
+	return tr_standby_exists(path) ? restore_from_standby(options, path, false)
+				       : restore_attempt(options, path, &(struct restore_source){0},
+						 &(bool){false});
 }

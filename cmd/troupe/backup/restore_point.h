@@ -37,6 +37,9 @@ struct tr_point {
 	/* for --only: the entity's last event to restore, if --at named a sequence number;
 	 * otherwise 0 */
 	uint64_t seq;
+	/* The restore continues a standby's store. That applies the patches up to `least` as a
+	 * replica does, so only the later ones are looked for. */
+	bool has_standby;
 };
 
 /* Parses the value of --at. NULL selects the time of the last backup. Returns RT_E_INVAL, with the

@@ -6,6 +6,7 @@
 
 #include "cmd/troupe/backup/open_locks.h"
 #include "cmd/troupe/terminal.h"
+#include "persistence/sweep/sweep.h"
 #include "runtime/base/assert.h"
 #include "sharding/replica/restart_mark.h"
 
@@ -30,7 +31,9 @@ static rt_err restoring_take(void *arg, const struct tr_stored *backed_up, struc
 	struct tr_stored erased = *backed_up, *stored = &erased;
 	restoring_note_sweep(restoring, backed_up);
 	RT_TRY(tr_erasures_apply(restoring->erasures, stored, info));
-	tr_held_timers_take(&restoring->held, stored);
+	if (restoring->known == NULL) {
+		tr_held_timers_take(&restoring->held, stored);
+	}
 	if (restoring->accepts_loss) {
 		tr_lost_parts_take(&restoring->parts, &stored->record);
 	}
@@ -125,10 +128,49 @@ static rt_err restoring_read_own(
 	return ps_backup_read(backup, backup->log_count - 1, 1, visit, visit_arg, info);
 }
 
+static rt_err restoring_adopt_shard(struct tr_restoring *restoring, uint32_t shard)
+{
+	const uint64_t least = restoring->cut.point->least[shard];
+	struct tr_stored last = {
+		.shard = shard, .offset = ps_store_last_offset(restoring->store, shard)};
+	if (last.offset > least || ps_sweep_status_of(restoring->store, shard).needed > least) {
+		restoring->unfit = "the standby is past the restore point";
+		return RT_E_AGAIN;
+	}
+	if (last.offset == 0) {
+		return RT_OK;
+	}
+	RT_TRY(ps_store_get(restoring->store, shard, last.offset, &last.bytes, restoring->info));
+	const rt_err err = tr_stored_decode(&last, restoring->info);
+	restoring->terms[shard] = last.record.term;
+	restoring->known[shard] = last.offset;
+	restoring->records += last.offset;
+	rt_bytes_free(last.bytes);
+	return err;
+}
+
+/* Takes the records of a standby's store as restored. That is right only if the restore would have
+ * copied all of them unchanged. */
+static rt_err restoring_adopt(struct tr_restoring *restoring)
+{
+	struct tr_cut *cut = &restoring->cut;
+	if (tr_erasures_any_comes_later(restoring->erasures, cut->point->least)) {
+		restoring->unfit = "an erasure or a redaction follows the restore point";
+		return RT_E_AGAIN;
+	}
+	cut->known = restoring->known =
+		RT_MUST(calloc(cut->backup->log_count, sizeof(*cut->known)));
+	for (uint32_t shard = 0; shard + 1 < cut->backup->log_count; shard++) {
+		RT_TRY(restoring_adopt_shard(restoring, shard));
+	}
+	return tr_erasures_note_stored(restoring->erasures, restoring->store, restoring->info);
+}
+
 static rt_err restoring_copy(struct tr_restoring *restoring)
 {
 	struct ps_backup *backup = restoring->cut.backup;
 	struct rt_errinfo *info = restoring->info;
+	RT_TRY(restoring->cut.point->has_standby ? restoring_adopt(restoring) : RT_OK);
 	RT_TRY(tr_cut_make(&restoring->cut, info));
 	RT_TRY(restoring_check_sweeps(restoring));
 	RT_TRY(restoring_read_own(backup, restoring_take_own, restoring, info));
@@ -171,10 +213,10 @@ rt_err tr_restoring_fill(struct tr_restoring *restoring, const char *dir, struct
 	const struct ps_store_options options = {.dir = dir,
 		.create = true,
 		.shard_count = restoring->cut.backup->log_count - 1,
-		.leave_tail = true};
+		.leave_tail = !restoring->cut.point->has_standby};
 	RT_TRY(ps_store_open(&options, &restoring->store, info));
 	restoring->info = info;
-	restoring->fill = ps_bulk_load_new(restoring->store);
+	restoring->fill = ps_bulk_load_new(restoring->store, true);
 	const rt_err err = restoring_copy(restoring);
 	ps_bulk_load_free(restoring->fill);
 	ps_store_close(restoring->store);
@@ -191,4 +233,5 @@ void tr_restoring_done(struct tr_restoring *restoring)
 	free(restoring->recovered.missing);
 	free(restoring->terms);
 	free(restoring->needs);
+	free(restoring->known);
 }

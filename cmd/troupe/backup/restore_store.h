@@ -15,7 +15,7 @@
 #include "sharding/recover/recover.h"
 
 struct tr_restoring {
-	/* The fields from `cut` to `records` are the results of the restore, for the caller to
+	/* The fields from `cut` to `unfit` are the results of the restore, for the caller to
 	 * read. */
 	struct tr_cut cut;
 	struct tr_erasures *erasures;
@@ -23,6 +23,7 @@ struct tr_restoring {
 	struct tr_lost_parts parts;
 	struct sh_recovered recovered;
 	uint64_t records;
+	const char *unfit; /* after a failure: why the standby's store cannot be used, or NULL */
 
 	struct ps_store *store;
 	struct ps_bulk_load *fill;
@@ -30,6 +31,7 @@ struct tr_restoring {
 	struct rt_arena arena;
 	uint64_t *terms; /* for each log, the Raft term of its last record */
 	uint64_t *needs; /* for each log, the offset of the newest sweep that changed its records */
+	uint64_t *known; /* as in tr_cut */
 	bool accepts_loss, undoes_erasures;
 	rt_err err;
 	struct rt_errinfo *info;
@@ -39,7 +41,8 @@ struct tr_restoring {
  * those two, and `erasures`. */
 void tr_restoring_init(struct tr_restoring *restoring, const struct tr_options *options,
 	struct tr_cut cut, struct tr_erasures *erasures);
-/* Creates, fills and closes the store in `dir`. Call it once. */
+/* Creates, fills and closes the store in `dir`, or completes the standby's store there if the
+ * restore point says so. Call it once. */
 RT_NODISCARD rt_err tr_restoring_fill(
 	struct tr_restoring *restoring, const char *dir, struct rt_errinfo *info);
 /* Returns true if records that the restore needs are missing, because a sweep after the restore

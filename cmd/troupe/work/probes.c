@@ -41,6 +41,13 @@ static void probes_respond(int fd, const char *request, const struct tr_health *
 	const char *status = "404 Not Found";
 	char method[8] = "", name[16] = "";
 	char body[256] = "{\"error\":\"use /health/started, /health/live or /health/ready\"}";
+	if (health->metrics != NULL && strncmp(request, "GET /metrics", 12) == 0) {
+		(void)dprintf(fd,
+			"HTTP/1.1 200 OK\r\nContent-Type: text/plain; "
+			"version=0.0.4\r\nContent-Length: %zu\r\nConnection: close\r\n\r\n%s",
+			strlen(health->metrics), health->metrics);
+		return;
+	}
 	(void)sscanf(request, "%7s /health/%15[^ ?]", method, name);
 	for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
 		if (strcmp(name, names[i]) == 0) {

@@ -1,5 +1,5 @@
 /*
- * probes.h - the HTTP listener of `troupe work --health`. It serves the paths of a node's probes.
+ * probes.h - the HTTP listener of --health, for workers and standbys. It serves the paths of a node's probes.
  *
  * Each connection gets one response. A new connection replaces the one that was accepted
  * TR_PROBES_MAX connections earlier, so idle clients cannot lock a probe out.
@@ -19,6 +19,7 @@
 /* Why each probe fails, as text that needs no escapes in JSON. NULL if the probe succeeds. */
 struct tr_health {
 	const char *started, *live, *ready;
+	const char *metrics; /* the response to /metrics, or NULL */
 };
 
 struct tr_probes {

@@ -142,6 +142,7 @@ declare module "node:fs" {
   export function mkdirSync(path: string, options: { recursive: true }): unknown;
   export function rmSync(path: string, options: { force: boolean }): void;
   export function readdirSync(path: string): string[];
+  export function statSync(path: string): { isFile(): boolean };
   export function statSync(path: string, options: { throwIfNoEntry: boolean }): { isDirectory(): boolean } | undefined;
   export function readFileSync(path: string): Buffer;
   export function readFileSync(path: string, encoding: "utf8"): string;
