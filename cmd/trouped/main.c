@@ -8,6 +8,7 @@
 #include "cmd/path.h"
 #include "cmd/troupe/terminal.h"
 #include "cmd/trouped/allocator.h"
+#include "cmd/trouped/bootstrap_tokens.h"
 #include "cmd/trouped/config/security_config.h"
 #include "cmd/trouped/daemon.h"
 #include "cmd/trouped/ephemeral.h"
@@ -93,6 +94,9 @@ static int daemon_serve(struct td_daemon *server)
 	while (server->node != NULL && !sh_node_find_peers(server->node) &&
 		td_shutdown_sleep(TD_SEEK_MS)) {
 	}
+	if (server->config.security.bootstrap != NULL) {
+		td_bootstrap_add_tokens(server);
+	}
 	td_allocator_trim_until_shutdown();
 	return td_shutdown_await();
 }
@@ -175,6 +179,10 @@ int main(int argc, char **argv)
 	td_security_hide_secrets(&server.config, argc, argv);
 	if (err == RT_OK && server.config.security.issuers != NULL && !server.config.print_config) {
 		err = td_issuers_load(server.config.security.issuers, &server.issuers, &info);
+	}
+	if (err == RT_OK && server.config.security.bootstrap != NULL &&
+		!server.config.print_config) {
+		err = td_bootstrap_read(&server.config.security, &info);
 	}
 	if (server.config.help) {
 		td_config_help(stdout);

@@ -124,7 +124,7 @@ static bool is_to_found(struct sh_node *node, struct sh_presences *others)
 {
 	struct sh_presence heard;
 	char alias[SH_ID_CHARS + 1];
-	bool all = node->options.keys.invitation == NULL;
+	bool all = node->options.keys.invitation == NULL || node->options.keys.bootstraps;
 	sh_node_alias(node, alias);
 	(void)sh_presences_get(others, 0, &heard);
 	if (heard.kind == SH_PRESENCE_NEW) {

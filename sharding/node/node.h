@@ -50,6 +50,8 @@ struct sh_node_keys {
 	/* Every member holds the private key of the CA that signs the nodes' certificates. */
 	bool shares;
 	const char *invitation; /* the invitation token to join with; NULL if there is none */
+	/* All nodes of `join` have the same CA and invitation, and their cluster may not exist yet. */
+	bool bootstraps;
 	/* The CA by which to verify the nodes of `join`, in the form that clients use for it. */
 	const char *ca;
 	/* Returns the private key and certificate of the shared CA, to be freed with

@@ -379,7 +379,7 @@ static void certs_run(void *arg)
 static char *certs_join_ca(const struct td_certs *certs)
 {
 	const struct td_config_security *security = &certs->config->security;
-	bool invited = security->token[0] != '\0' && !sh_node_has_data(certs->config->data);
+	bool invited = security->fingerprint[0] != '\0' && !sh_node_has_data(certs->config->data);
 	if (invited && (security->automatic ||
 			       strcmp(security->fingerprint, certs->active.fingerprint) == 0)) {
 		return RT_MUST(strdup(security->fingerprint));
@@ -457,6 +457,7 @@ struct sh_node_keys td_certs_for_node(struct td_certs *certs)
 		.lenient = certs->config->security.lenient,
 		.shares = certs->config->security.certificate == NULL,
 		.invitation = token[0] != '\0' ? token : NULL,
+		.bootstraps = certs->config->security.bootstrap != NULL,
 		.ca = certs->join_ca,
 		.authority = certs_authority,
 		.given = certs_receive_authority,

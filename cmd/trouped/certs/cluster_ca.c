@@ -228,6 +228,45 @@ rt_err td_cluster_ca_refresh(struct td_certs *certs, struct rt_errinfo *info)
 	return err;
 }
 
+static bool cluster_ca_is_same(const char *one, const char *other)
+{
+	char *keys[] = {rt_key_public(one), rt_key_public(other)};
+	const bool same = strcmp(keys[0], keys[1]) == 0;
+	rt_secret_free(keys[0]);
+	rt_secret_free(keys[1]);
+	return same;
+}
+
+/* A new or restored node takes the CA of --bootstrap. A member must have that CA already. */
+static rt_err cluster_ca_bootstrap(struct td_certs *certs, struct rt_errinfo *info)
+{
+	const char *dir = certs->config->security.bootstrap;
+	char *key_path = ps_path(dir, "ca.key"), *ca_path = ps_path(dir, "ca.crt"), *both = NULL;
+	struct rt_bytes key = {0}, ca = {0};
+	rt_err err = td_certs_read(key_path, &key, info);
+	err = err == RT_OK ? td_certs_read(ca_path, &ca, info) : err;
+	if (err == RT_OK) {
+		both = rt_secret_concat(rt_bytes_chars(key), rt_bytes_chars(ca));
+		err = rt_ca_check(both, info);
+	}
+	err = err == RT_OK ? cluster_ca_read_authority(certs, info)
+			   : rt_errinfo_wrap(info, RT_E_INVAL, "--bootstrap: ca.key and ca.crt");
+	if (err == RT_OK && (certs->authority == NULL || !sh_node_has_data(certs->config->data))) {
+		err = td_certs_save(certs, TD_CERTS_AUTHORITY, both, info);
+	} else if (err == RT_OK && !cluster_ca_is_same(certs->authority, both)) {
+		err = rt_errinfo_set(info, RT_E_INVAL,
+			"--bootstrap: %s is not the CA of this node, which is in "
+			"%s/" TD_CERTS_AUTHORITY "; was the secret generated anew?",
+			ca_path, certs->dir);
+	}
+	rt_secret_free(both);
+	td_certs_wipe(key);
+	td_certs_wipe(ca);
+	free(key_path);
+	free(ca_path);
+	return err;
+}
+
 rt_err td_cluster_ca_open(struct td_certs *certs, struct rt_errinfo *info)
 {
 	const struct td_config *config = certs->config;
@@ -235,7 +274,9 @@ rt_err td_cluster_ca_open(struct td_certs *certs, struct rt_errinfo *info)
 		return RT_OK;
 	}
 	bool fresh = !sh_node_has_data(config->data);
-	if (fresh && config->join.count > 0) {
+	if (config->security.bootstrap != NULL) {
+		RT_TRY(cluster_ca_bootstrap(certs, info));
+	} else if (fresh && config->join.count > 0) {
 		if (config->security.token[0] == '\0' && !config->security.lenient) {
 			return rt_errinfo_set(info, RT_E_INVAL,
 				"join: a new node with --tls auto needs an invitation: start the "

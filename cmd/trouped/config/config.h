@@ -32,7 +32,7 @@ struct td_config_node {
  * them (security_config.h). */
 struct td_config_security {
 	/* Each is NULL if its option was not given. */
-	char *tls, *certificate, *key, *authorities, *invite, *tokens, *issuers;
+	char *tls, *certificate, *key, *authorities, *invite, *tokens, *issuers, *bootstrap;
 	struct cmd_list names; /* extra host names for the node's certificate (--tls-name) */
 	uint64_t lifetime_s;
 	/* The two parts of the invitation; empty if none was given. */

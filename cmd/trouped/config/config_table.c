@@ -111,6 +111,9 @@ const struct td_setting td_settings[] = {
 	{"invite", TD_TEXT, TD_ANYWHERE, AT(security.invite), 0, 0, "INVITATION",
 		"invitation that lets this node join, as printed by troupe cluster invite "
 		"(default: $TROUPE_INVITE)"},
+	{"bootstrap", TD_TEXT, TD_ANYWHERE, AT(security.bootstrap), 0, 0, "DIR",
+		"directory with a CA, an invitation and tokens, with which the nodes of --join "
+		"form a cluster by themselves"},
 	{"tokens", TD_TEXT, TD_ANYWHERE, AT(security.tokens), 0, 0, "required|optional",
 		"whether clients must send an access token (default: required with TLS, "
 		"otherwise optional)"},

@@ -115,7 +115,14 @@ rt_err td_security_derive(struct td_config *config, struct rt_errinfo *info)
 			security->key != NULL ? "tls-key" : "tls-ca");
 	}
 	RT_TRY(security_take_invitation(config, info));
-	security->automatic = security->tls != NULL;
+	if (security->bootstrap != NULL &&
+		(security->certificate != NULL || security->token[0] != '\0' ||
+			config->listen_anywhere || !config->writes || config->join.count == 0)) {
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"bootstrap: needs the write role and --join with all nodes, and cannot be "
+			"used with --tls-cert, an invitation or --insecure-listen-anywhere");
+	}
+	security->automatic = security->tls != NULL || security->bootstrap != NULL;
 	security->encrypts = security->automatic || security->certificate != NULL;
 	security->lenient = security->encrypts && config->listen_anywhere;
 	security->required = security->encrypts && !config->listen_anywhere;
