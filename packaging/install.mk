@@ -74,7 +74,7 @@ completion_source = cmd/troupe/completion/troupe.$(firstword $(subst :, ,$(1)))
 completion_path   = $(PREFIX)/share/$(lastword $(subst :, ,$(1)))
 # Dashboard, alerts, the files for containers, and a file of settings to begin with.
 DATA_FILES  := $(filter-out %_test.yml,$(patsubst packaging/%,%,\
-	$(wildcard $(addprefix packaging/,grafana/* prometheus/* container/*.yaml trouped.conf))))
+	$(wildcard $(addprefix packaging/,grafana/* prometheus/* container/*.yaml helm/*.* helm/templates/* trouped.conf))))
 # Pages lie beside each other there, so links lose their folder; what they point to comes along.
 DOC_PAGES   := README.md ARCHITECTURE.md CHANGELOG.md CONTRIBUTING.md $(wildcard docs/*.md)
 DOC_LINKS   := sed -e 's|](docs/|](|g' -e 's,](\.\./\(proto\|sdk/c/queue\)/,](../../troupe/,g' \

@@ -86,7 +86,8 @@ class Files(unittest.TestCase):
         others = {"--from", "--gid", "--uid", "--home-dir", "--shell", "--no-install-recommends", "--interval",
                   "--start-period", "--build-arg"}
         for name in ("container/Containerfile", "container/troupe-member", "container/compose.yaml",
-                     "container/kubernetes.yaml", "trouped.service.in", "trouped.conf"):
+                     "helm/templates/nodes.yaml", "helm/templates/backup.yaml", "helm/templates/workers.yaml",
+                     "trouped.service.in", "trouped.conf"):
             self.assertEqual(set(options(text("packaging/" + name).replace(" -- ", " "), *helps().values())) - others,
                              set(), name)
 
@@ -101,9 +102,9 @@ class Files(unittest.TestCase):
                                          "/etc/troupe/trouped.conf $TROUPED_OPTIONS"})
         self.assertEqual({line.split("=")[0] for line in theirs - ours}, {"DynamicUser", "ExecStart"})
 
-    def test_the_manifest_has_the_images_user_and_the_documented_probes(self) -> None:
-        manifest = "packaging/container/kubernetes.yaml"
-        self.assertEqual([":".join(found(r"runAs(?:User|Group): (\d+)", manifest))],
+    def test_the_chart_has_the_images_user_and_the_documented_probes(self) -> None:
+        manifest = "packaging/helm/templates/_helpers.tpl"
+        self.assertEqual([":".join(found(r"runAsUser \| default (\d+)", manifest) * 2)],
                          found(r"^USER (.*)", "packaging/container/Containerfile"))
         self.assertEqual(re.findall(r"(\w+)Probe:\s+httpGet: \{path: /health/(\w+)", text(manifest)),
                          [("startup", "started"), ("liveness", "live"), ("readiness", "ready")])

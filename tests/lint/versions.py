@@ -15,7 +15,7 @@ PLACES = {
     "package.json": r'^  "version": "' + NUMBER,
     "sdk/python/pyproject.toml": r'^version = "' + NUMBER,
     "sdk/typescript/package.json": r'^  "version": "' + NUMBER,
-    "packaging/container/kubernetes.yaml": r"/troupe:" + NUMBER,
+    "packaging/helm/Chart.yaml": r"(?m)^(?:version|appVersion): " + NUMBER,
     "docs/install.md": r"troupe(?:_runtime)?[-:]" + NUMBER,
     "docs/shop/typescript/package.json": r"troupe-" + NUMBER,
 }

@@ -9,6 +9,7 @@ import signal
 import sys
 import unittest
 
+from chart import Chart  # noqa: F401
 from containers import Containers, Schemas  # noqa: F401
 from installed import Debian, Lintian  # noqa: F401
 from tree import forget_unused

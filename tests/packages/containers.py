@@ -1,15 +1,13 @@
-"""The image, the compose file and the manifest, played in namespaces: no engine, no kubelet, no limits."""
+"""The image and the compose file, played in namespaces: no engine, no limits."""
 import functools
 import json
 import os
-import re
 import shutil
 import signal
 import subprocess
 import tempfile
 import unittest
 from collections.abc import Sequence
-from typing import Any
 
 import yaml  # type: ignore[import]
 
@@ -17,7 +15,6 @@ from image import FILE, Image, build
 from tree import KEPT, PATIENCE, ROOT, Box, children, run, until
 
 COMPOSE = os.path.join(os.path.dirname(FILE), "compose.yaml")
-MANIFEST = os.path.join(os.path.dirname(FILE), "kubernetes.yaml")
 # It needs a majority, and no application.
 WRITE = "troupe token add %s --role admin --timeout 60"
 
@@ -93,11 +90,11 @@ class Played(unittest.TestCase):
     def is_healthy(self, box: Box) -> bool:
         return box.attempt(*self.image.words["HEALTHCHECK"]).returncode == 0
 
-    def get(self, host: str, port: int, path: str, *words: str, name: str = "127.0.0.1") -> str:
+    def get(self, host: str, port: int, path: str, *words: str, name: str = "127.0.0.1", scheme: str = "https") -> str:
         """The status; 000: there is none. The request is for `name`, as through a published port or a service."""
         return subprocess.run(["ip", "netns", "exec", self.hub, "curl", "--silent", "--noproxy", "*", "--max-time", "5",
                                "--output", "/dev/null", "--write-out", "%{http_code}", "--connect-to",
-                               "::%s:%d" % (self.addresses[host], port), *words, "https://%s%s" % (name, path)],
+                               "::%s:%d" % (self.addresses[host], port), *words, f"{scheme}://{name}{path}"],
                               capture_output=True, text=True).stdout
 
     def has_three(self, box: Box) -> None:
@@ -185,89 +182,9 @@ class Containers(Played):
         boxes["n2"].sh("troupe backup /data/backup --timeout 60 && troupe backup verify /data/backup")
         self.assertEqual(self.get("n2", 7480, "/v1/status", "--cacert", self.folder + "/n1/tls/ca.pem"), "401")
 
-    def pod(self, number: int) -> Box:
-        container, name = pod_spec()["containers"][0], "troupe-%d" % number
-        fields = {"metadata.name": name, "metadata.namespace": "shop"}
-        env = {one["name"]: fields[one["valueFrom"]["fieldRef"]["fieldPath"]] for one in container["env"]}
-        words = [re.sub(r"\$\((\w+)\)", lambda m: env[m[1]], word) for word in container["command"] + container["args"]]
-        # A volume is root's, and fsGroup opens it to the group.
-        volumes = {"data": "%s/%s" % (self.folder, name), "invite": self.folder + "/secret"}
-        run("install", "-d", "-g", str(pod_spec()["securityContext"]["fsGroup"]), "-m", "2775", *volumes.values())
-        os.makedirs(volumes["data"] + "/lost+found", 0o770, exist_ok=True)
-        return self.start(name + ".troupe", words, [
-            "%s:%s:%s" % (volumes[one["name"]], one["mountPath"], "ro" if one.get("readOnly") else "rw")
-            for one in container["volumeMounts"]])
-
-    def probe(self, number: int, kind: str) -> bool:
-        container = pod_spec()["containers"][0]
-        get = container[kind + "Probe"]["httpGet"]
-        port, = [one["containerPort"] for one in container["ports"] if one["name"] == get["port"]]
-        self.assertEqual(get["scheme"], "HTTPS")
-        return self.get("troupe-%d.troupe" % number, port, get["path"], "--insecure") == "200"
-
-    def secret(self, line: str) -> None:
-        """The kubelet replaces the file at once."""
-        with open(self.folder + "/secret/new", "w") as file:
-            file.write(line)
-        os.chmod(file.name, pod_spec()["volumes"][0]["secret"]["defaultMode"])
-        os.rename(file.name, self.folder + "/secret/invite")
-
-    def are_ready(self, *numbers: int) -> None:
-        for number in numbers:
-            until("pod %d is ready" % number, lambda: self.probe(number, "readiness"))
-
-    def test_the_manifest_makes_a_safe_cluster_and_its_probes_are_true(self) -> None:
-        self.assertEqual("%(runAsUser)d:%(runAsGroup)d" % pod_spec()["securityContext"], self.image.user)
-        self.names_come_at_once = False
-        pods = [self.pod(number) for number in range(3)]
-        self.are_ready(0)
-        until("the others wait", lambda: all("waits for an invitation" in pod.said() for pod in pods[1:]))
-        self.secret(pods[0].sh("troupe cluster invite --nodes 2"))
-        until("they ask", lambda: all("join" in pod.said() for pod in pods[1:]))
-        self.publish()
-        self.are_ready(1, 2)
-        self.has_three(pods[0])
-        self.assertEqual(self.get("troupe-1.troupe", 7480, "/v1/status", "--cacert",
-                                  self.folder + "/troupe-0/tls/ca.pem", name="troupe-ready.shop.svc"), "401")
-        pods[1].sh(WRITE % "before")
-
-        for number in (2, 1, 0):  # an update
-            self.assertEqual(pods[number].stop(signal.SIGTERM), 0)
-            pods[number - 1].sh(WRITE % ("without-%d" % number))
-            pods[number] = self.pod(number)
-            until("started", lambda: self.probe(number, "startup"))
-            self.publish()
-            self.are_ready(number)
-
-        # All are gone. One alone has done its part and must not be restarted, but wants no traffic.
-        for pod in pods:
-            pod.stop(signal.SIGKILL)
-        self.addresses.clear()
-        self.names_come_at_once = True
-        pods[0] = self.pod(0)
-        until("started", lambda: self.probe(0, "startup"))
-        self.assertEqual((self.probe(0, "liveness"), self.probe(0, "readiness")), (True, False))
-        pods[1:] = [self.pod(1), self.pod(2)]
-        self.are_ready(0, 1, 2)
-
-        # The founder loses its volume: it founds nothing, and comes back by a new invitation.
-        pods[0].stop(signal.SIGKILL)
-        shutil.rmtree(self.folder + "/troupe-0")
-        self.assertEqual(self.pod(0).process.wait(PATIENCE), 1)
-        self.secret(pods[1].sh("troupe cluster invite --timeout 60") + "\r\n\r\n")
-        pods[0] = self.pod(0)
-        self.are_ready(0)
-        self.assertIn("without-2", pods[0].sh("troupe token list"))
-
-
-def pod_spec() -> Any:
-    with open(MANIFEST) as file:
-        found, = [one for one in yaml.safe_load_all(file) if one["kind"] == "StatefulSet"]
-    return found["spec"]["template"]["spec"]
-
 
 class Schemas(unittest.TestCase):
-    """By other people's tools, where they are on the PATH. Neither needs an engine or a cluster."""
+    """By Docker's own tool, if that is on the PATH. It needs no engine."""
 
     def test_compose(self) -> None:
         for tool in (["docker-compose"], ["docker", "compose"]):
@@ -275,7 +192,3 @@ class Schemas(unittest.TestCase):
                 services = run(*tool, "--file", COMPOSE, "config", "--services").split()
                 return self.assertEqual(sorted(services), ["invite", "n1", "n2", "n3"])
         self.skipTest("there is no docker compose")
-
-    @unittest.skipUnless(shutil.which("kubernetes-validate"), "there is no kubernetes-validate (PyPI)")
-    def test_manifest(self) -> None:
-        self.assertEqual(run("kubernetes-validate", "--strict", MANIFEST).count("INFO"), 4)

@@ -1,0 +1,7 @@
+apiVersion: v2
+name: troupe
+description: A cluster of Troupe nodes with TLS and tokens, its workers, and its continuous backup
+type: application
+version: 0.21.0
+appVersion: 0.21.0
+kubeVersion: ">=1.28.0-0"
