@@ -18,8 +18,8 @@ dist:
 
 # Remove build/sysroot to get Debian's latest fixes.
 .PRECIOUS: build/sysroot/%/complete
-build/sysroot/%/complete: packaging/dist/sysroot.sh packaging/deps.txt
-	$(Q)sh $< $* $(@D)
+build/sysroot/%/complete: packaging/dist/sysroot.sh packaging/dist/libraries.sh packaging/dist/packages.txt
+	$(Q)sh $< $* $(MACHINE_$*)-linux-gnu $(@D)
 
 # The search path is DT_RPATH, which the libraries inherit from the program and which LD_LIBRARY_PATH
 # does not override. Nothing is passed in the environment, so child processes are not affected.
@@ -28,12 +28,13 @@ dist-programs-%: TRIPLET = $(MACHINE_$*)-linux-gnu
 dist-programs-%: build/sysroot/%/complete FORCE
 	$(Q)$(MAKE) --no-print-directory V=release B=build/dist-$* PORTABLE=1 DEBUGGER=-fno-omit-frame-pointer \
 	  CC='$(TRIPLET)-gcc --sysroot=$(SYSROOT)' AR=$(TRIPLET)-ar PKG_CONFIG=false \
-	  CPPFLAGS='-isystem $(SYSROOT)/usr/include/postgresql' trouped troupe
+	  CPPFLAGS='-isystem $(SYSROOT)/usr/include/postgresql' LDFLAGS=-L$(SYSROOT)/usr/lib/$(TRIPLET) trouped troupe
 
 ifdef PORTABLE
 $(B)/cmd/trouped/trouped $(B)/cmd/troupe/troupe: $(B)/packaging/dist/old_glibc.o
 ALL_LDFLAGS += -Wl,--disable-new-dtags,-rpath,'$$ORIGIN/../lib' \
-	-Wl,--export-dynamic-symbol='arc4random*',--export-dynamic-symbol=_dl_find_object
+	-Wl,--export-dynamic-symbol='arc4random*',--export-dynamic-symbol=_dl_find_object \
+	-Wl,--export-dynamic-symbol='__isoc23_*',--export-dynamic-symbol=strlcpy,--allow-shlib-undefined
 endif
 
 # DIST_ARGS=Python or Archive.test_... runs a part.

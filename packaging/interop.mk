@@ -5,7 +5,7 @@ INTEROP := build/interop
 GO_ENV  := GOPATH=$(CURDIR)/$(INTEROP)/go GOCACHE=$(CURDIR)/$(INTEROP)/go-cache GOFLAGS=-modcacherw
 
 .PHONY: interop
-interop: sdk interop-metrics interop-kafka interop-history interop-bucket
+interop: sdk interop-metrics interop-kafka interop-history interop-bucket interop-oidc interop-helm
 	$(Q)$(MAKE) --no-print-directory V=release all
 	$(Q)[ -x $(INTEROP)/venv/bin/python ] || python3 -m venv $(INTEROP)/venv
 	$(Q)$(INTEROP)/venv/bin/pip install --quiet --disable-pip-version-check pynng==0.9.0
@@ -33,8 +33,25 @@ interop-bucket:
 	  micromamba create -q -y -p $(CURDIR)/$(INTEROP)/seaweedfs -c conda-forge seaweedfs=4.18
 	$(Q)if [ -x $(WEED) ]; then export WEED=$(WEED); \
 	  $(PYTHON) tests/integration/backup_bucket.py && $(PYTHON) tests/integration/backup_follow.py && \
-	  $(PYTHON) tests/interop/bucket.py loss; \
+	  $(PYTHON) tests/integration/backup_standby.py && $(PYTHON) tests/interop/bucket.py loss; \
 	else echo "SeaweedFS: skipped, no micromamba and no WEED"; fi
+
+.PHONY: interop-oidc
+interop-oidc:
+	$(Q)$(MAKE) --no-print-directory V=release all typescript
+	$(Q)mkdir -p $(INTEROP)/oidc && cd $(INTEROP)/oidc && echo '{}' > package.json && \
+	  npm install --silent --no-audit --no-fund --ignore-scripts oidc-provider@8.8.1
+	$(Q)$(PYTHON) tests/interop/oidc.py
+
+# The chart at a real API server. KUBERNETES=prefix has helm, kubectl, kube-apiserver and etcd in its bin.
+KUBERNETES ?= $(CURDIR)/$(INTEROP)/kubernetes
+.PHONY: interop-helm
+interop-helm:
+	$(Q)$(MAKE) --no-print-directory V=release trouped
+	$(Q)[ -d $(KUBERNETES) ] || ! command -v micromamba > /dev/null || micromamba create -q -y -p $(KUBERNETES) \
+	  -c conda-forge kubernetes-helm kubernetes-server=1.34 kubernetes-client=1.34 etcd
+	$(Q)if [ -d $(KUBERNETES) ]; then PATH=$(KUBERNETES)/bin:$$PATH $(PYTHON) tests/interop/helm.py; \
+	else echo "Helm: skipped, no micromamba and no KUBERNETES"; fi
 
 # Porcupine, a public checker of linearizability, judges calls to a cluster with sick nodes. It needs a Go compiler.
 .PHONY: interop-history

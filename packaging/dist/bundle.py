@@ -7,9 +7,10 @@ from collections.abc import Iterable
 from pathlib import Path
 
 MACHINES = {"amd64": "x86_64", "arm64": "aarch64"}
-# old_glibc.c defines what the libraries need beyond this minor version of glibc 2.
+# old_glibc.c defines what the libraries need beyond this minor version of glibc 2. Every glibc has an older fmod.
 GLIBC_FLOOR = 34
-OLD_GLIBC_SYMBOLS = {"arc4random", "arc4random_buf", "_dl_find_object"}
+OLD_GLIBC_SYMBOLS = {"arc4random", "arc4random_buf", "_dl_find_object", "strlcpy", "__isoc23_strtol",
+                     "__isoc23_strtoll", "__isoc23_strtoul", "__isoc23_strtoull", "fmod"}
 LOADED_LATER = {"trouped": ["librdkafka.so.1"]}  # with dlopen
 
 
@@ -24,7 +25,7 @@ class Sysroot:
         self.arch, self.machine = arch, MACHINES[arch]
         self.triplet = self.machine + "-linux-gnu"
         self.root = Path("build/sysroot", arch, "root").resolve()
-        self.versions: dict[str, list[str]] = {}  # package: its version, source package, source version
+        self.versions: dict[str, list[str]] = {}  # package: its version, source package, source version, Debian release
         self.owners: dict[str, str] = {}  # path below the root: package
         for path in (self.root.parent / "packages").iterdir():
             versions, *files = path.read_text().splitlines()
@@ -36,7 +37,7 @@ class Sysroot:
         for path in (f"usr/lib/{self.triplet}/{soname}", f"lib/{self.triplet}/{soname}"):
             if path in self.owners:
                 return self.root / path, self.owners[path]
-        raise SystemExit(f"make dist: {soname} is not in {self.root}; remove that directory's parent and try again")
+        raise SystemExit(f"make dist: {soname} is needed, but no package of packaging/dist/packages.txt has it")
 
     def write_licenses(self, packages: Iterable[str], directory: Path) -> None:
         directory.mkdir(parents=True)
@@ -45,15 +46,15 @@ class Sysroot:
         rows = []
         for package in sorted(set(packages)):
             shutil.copy(self.root / "usr/share/doc" / package / "copyright", directory / f"{package}.txt")
-            version, source, source_version = self.versions[package]
-            rows.append(f"{package:20} {version:30} {source}={source_version}\n")
+            version, source, source_version, release = self.versions[package]
+            rows.append(f"{package:20} {version:30} {release:7} {source}={source_version}\n")
         (directory / "README.txt").write_text(
-            "Troupe's licence is in troupe.txt. This download also has files of the Debian 12 packages below.\n"
+            "Troupe's licence is in troupe.txt. This download also has files of the Debian packages below.\n"
             "PACKAGE.txt has each one's copyright and licence, and common-licenses/ the texts that those refer to.\n"
             "`apt-get source SOURCE` fetches the source code, and https://snapshot.debian.org/ keeps old versions.\n"
-            "The libraries are linked dynamically, and you may replace them. In libstdc++, libgcc_s and libexpat,\n"
-            "Troupe's packaging/dist/bundle.py has removed the glibc version from one imported symbol each.\n\n"
-            f"{'PACKAGE':20} {'VERSION':30} SOURCE\n" + "".join(rows))
+            "The libraries are linked dynamically, and you may replace them. Troupe's packaging/dist/libraries.sh has\n"
+            "built curl, libpq and nng. In others, bundle.py has removed the glibc version from imported symbols.\n\n"
+            f"{'PACKAGE':20} {'VERSION':30} DEBIAN  SOURCE\n" + "".join(rows))
 
 
 def needed_libraries(path: Path) -> list[str]:

@@ -37,8 +37,8 @@ def fill_root(sysroot: Sysroot, bundle: Bundle, version: str, root: Path) -> Non
         return root / path
 
     glibc = [path for path, owner in sysroot.owners.items()
-             if owner == "libc6" and path.startswith("lib") and not path.endswith("/")]
-    for path in (*glibc, "bin/busybox", "usr/bin/tini"):
+             if owner == "libc6" and path.startswith("usr/lib") and "gconv" not in path and not path.endswith("/")]
+    for path in (*glibc, "usr/bin/busybox", "usr/bin/tini"):
         shutil.copy(sysroot.root / path, place(path), follow_symlinks=False)
     shutil.copytree(sysroot.root / "usr/share/zoneinfo", place("usr/share/zoneinfo"), symlinks=True,
                     ignore=shutil.ignore_patterns("right", "posix", "localtime"))
@@ -60,7 +60,8 @@ def fill_root(sysroot: Sysroot, bundle: Bundle, version: str, root: Path) -> Non
         place(path).write_text(text)
     links = {"usr/bin/troupe": "/opt/troupe/bin/troupe", "usr/bin/trouped": "/opt/troupe/bin/trouped",
              "usr/lib/ssl/cert.pem": "/etc/ssl/certs/ca-certificates.crt", "troupe-data": "/data",
-             **{f"bin/{applet}": "busybox" for applet in APPLETS}}
+             **{f"usr/bin/{applet}": "busybox" for applet in APPLETS},
+             **{name: f"usr/{name}" for name in ("bin", "lib", "lib64") if (root / "usr" / name).exists()}}
     for path, target in links.items():
         place(path).symlink_to(target)
     for path in USER_DIRECTORIES:

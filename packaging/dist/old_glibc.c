@@ -1,15 +1,18 @@
 /*
- * old_glibc.c - what Debian 12's libstdc++, libgcc_s and libexpat need beyond glibc 2.34.
+ * old_glibc.c - what the bundled libraries need beyond glibc 2.34.
  *
  * The programs of `make dist` export these, and bundle.py makes the libraries ask for them
  * without a version. They are used with every glibc, so all systems run the code that was tested.
  */
+#include <ctype.h>
 #include <dlfcn.h>
 #include <errno.h>
+#include <limits.h>
 #include <link.h>
 #include <stdbool.h>
 #include <stdint.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/random.h>
 
 void arc4random_buf(void *buf, size_t size)
@@ -29,6 +32,52 @@ uint32_t arc4random(void)
 	arc4random_buf(&value, sizeof(value));
 	return value;
 }
+
+size_t strlcpy(char *to, const char *from, size_t capacity);
+size_t strlcpy(char *to, const char *from, size_t capacity)
+{
+	const size_t size = strlen(from);
+	if (capacity > 0) {
+		const size_t copied = size < capacity ? size : capacity - 1;
+		memcpy(to, from, copied);
+		to[copied] = '\0';
+	}
+	return size;
+}
+
+/* C23 adds the prefix 0b to strtol and its relatives. Returns false if the number has none. */
+static bool binary_parse(const char *text, char **end, int base, bool is_signed, unsigned long *out)
+{
+	while (isspace((unsigned char)*text)) {
+		text++;
+	}
+	const bool negative = *text == '-';
+	text += negative || *text == '+';
+	if ((base != 0 && base != 2) || text[0] != '0' || (text[1] | 0x20) != 'b' ||
+		(text[2] | 1) != '1') {
+		return false;
+	}
+	*out = strtoul(text + 2, end, 2);
+	if (is_signed && *out > (unsigned long)LONG_MAX + negative) {
+		*out = (unsigned long)LONG_MAX + negative;
+		errno = ERANGE;
+	}
+	*out = negative ? 0 - *out : *out;
+	return true;
+}
+
+#define C23(type, name, is_signed)                                                               \
+	type __isoc23_##name(const char *text, char **end, int base);                            \
+	type __isoc23_##name(const char *text, char **end, int base)                             \
+	{                                                                                        \
+		unsigned long value;                                                             \
+		return binary_parse(text, end, base, is_signed, &value) ? (type)value            \
+									: name(text, end, base); \
+	}
+C23(long, strtol, true)
+C23(long long, strtoll, true)
+C23(unsigned long, strtoul, false)
+C23(unsigned long long, strtoull, false)
 
 struct object_search {
 	uintptr_t address;

@@ -75,6 +75,9 @@ def main(version: str, *archs: str) -> None:
     for arch in archs:
         with tempfile.TemporaryDirectory() as scratch:
             write_downloads(version, arch, Path(scratch))
+    with tempfile.TemporaryDirectory() as scratch:
+        shutil.copytree("packaging/helm", Path(scratch, "troupe"))
+        write_tarball(Path(scratch, "troupe"), DIST / f"troupe-{version}-chart.tgz")
     downloads = sorted(DIST.iterdir())
     (DIST / "SHA256SUMS").write_text(
         "".join(f"{hashlib.sha256(path.read_bytes()).hexdigest()}  {path.name}\n" for path in downloads))

@@ -96,7 +96,8 @@ class Broker:
         advertised = {name: self.address("DECOY" if name == "DETOUR" else name) for name in LISTENERS}
         passwords = " ".join(f'user_{user}="{PASSWORD}"' for user in USERS)
         logins = {"plain": f"org.apache.kafka.common.security.plain.PlainLoginModule required {passwords};",
-                  "scram-sha-512": "org.apache.kafka.common.security.scram.ScramLoginModule required;"}
+                  "scram-sha-512": "org.apache.kafka.common.security.scram.ScramLoginModule required;",
+                  "oauthbearer": "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required;"}
         return {
             "process.roles": "broker,controller", "node.id": 1, "log.dirs": self.directory / "data",
             "controller.quorum.voters": "1@" + self.address("CONTROLLER"),
@@ -106,7 +107,8 @@ class Broker:
             "listener.security.protocol.map": ",".join(f"{name}:{kind}" for name, kind in LISTENERS.items()),
             "ssl.keystore.type": "PEM", "ssl.keystore.location": self.directory / "keystore.pem",
             "ssl.truststore.type": "PEM", "ssl.truststore.location": self.client_certificate,
-            "listener.name.mutual.ssl.client.auth": "required", "sasl.enabled.mechanisms": "PLAIN,SCRAM-SHA-512",
+            "listener.name.mutual.ssl.client.auth": "required",
+            "sasl.enabled.mechanisms": "PLAIN,SCRAM-SHA-512,OAUTHBEARER",
             **{f"listener.name.{listener}.{mechanism}.sasl.jaas.config": login
                for listener in ("sasl", "sasltls") for mechanism, login in logins.items()},
             "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",

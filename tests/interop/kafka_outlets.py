@@ -20,6 +20,7 @@ sys.path.insert(1, str(Path(__file__).resolve().parents[1] / "integration"))
 from cli import run_troupe  # noqa: E402
 from kafka_broker import PASSWORD, Broker, certificate  # noqa: E402
 from kafka_compare import defects, digests, feed  # noqa: E402
+from issuer import Issuer  # noqa: E402
 from node import Node, let_the_clock_move, troupe, until  # noqa: E402
 
 TRACEPARENT = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
@@ -275,6 +276,17 @@ class Security(OutletTest):
         self.start("SASLTLS", login("SCRAM-SHA-512"), ["--effects-ca", str(broker.ca)],
                    env={"LD_LIBRARY_PATH": os.environ["NEWER_LIBRDKAFKA"]})
         self.publish("kafka+ssl")
+        self.assert_published()
+
+    @unittest.skipUnless("NEWER_LIBRDKAFKA" in os.environ, "needs NEWER_LIBRDKAFKA")
+    def test_oidc_with_a_newer_librdkafka(self):
+        """The broker's default validator wants a JWT without a signature."""
+        issuer = self.enterContext(Issuer())
+        issuer.routes["/token"] = lambda _: {"access_token": issuer.unsigned("admin")}
+        settings = "method=oidc", "client.id=a", "client.secret=b", f"token.endpoint.url={issuer.url}/token"
+        self.start("SASL", ["sasl.mechanism=OAUTHBEARER", *("sasl.oauthbearer." + one for one in settings)],
+                   env={"LD_LIBRARY_PATH": os.environ["NEWER_LIBRDKAFKA"]})
+        self.publish()
         self.assert_published()
 
     def test_scram_works_or_names_the_version_that_it_needs(self):

@@ -58,8 +58,9 @@ class Installation:
             os.makedirs(os.path.join(root, directory))
         run("tar", "-xf", download("*-%s.tar.gz" % machine), "--strip-components=1", "-C", self.home)
         sysroot = os.path.join(ROOT, "build/sysroot", ARCHS[machine])
-        with open(sysroot + "/packages/libc6") as file:
-            glibc = [path for path in file.read().split() if path.startswith("./lib") and not path.endswith("/")]
+        # Debian 12's glibc, which is older than the one that the libraries were built for.
+        glibc = [path for pattern in ("lib*/ld-*", "lib/*/ld-*", "lib/*/lib[cm].so.6", "lib/*/libresolv.so.2")
+                 for path in glob.glob(pattern, root_dir=sysroot + "/root")]
         run("cp", "--parents", "--no-dereference", *glibc, root, cwd=sysroot + "/root")
         self.native = machine == platform.machine()
         self.data = "/data" if self.native else root + "/data"

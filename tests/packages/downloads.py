@@ -13,6 +13,7 @@ import signal
 import sys
 import unittest
 
+import chart
 import containers
 from archive import ARCHS, Archive, download  # noqa: F401
 from check import interrupted
@@ -31,7 +32,7 @@ def unpacked_image() -> Image:
     run("umoci", "unpack", "--image", "layout:image", "bundle", cwd=directory)
     # enter.sh and Box stand in for an engine, and need these programs in a layer below the image.
     tools = ["/usr/bin/" + name for name in ("env", "mount", "setpriv", "umount")]
-    libraries = set(re.findall(r"=> (/\S+)", run("ldd", *tools)))
+    libraries = {"/usr" + path for path in re.findall(r"=> (?:/usr)?(/\S+)", run("ldd", *tools))}
     run("cp", "--parents", *tools, *libraries, directory + "/tools")
     config = json.loads(run("skopeo", "inspect", "--config", "--raw", archive))["config"]
     return Image(Tree((directory + "/bundle/rootfs", directory + "/tools")), user=config["User"],
@@ -40,7 +41,7 @@ def unpacked_image() -> Image:
                         "HEALTHCHECK": config["Healthcheck"]["Test"][1:]})
 
 
-class OciImage(containers.Containers):
+class OciImage(containers.Containers, chart.Chart):
     """The image must do all that the one from the container file does."""
 
     def make_image(self) -> Image:
@@ -50,7 +51,7 @@ class OciImage(containers.Containers):
         root = self.image.tree.layers[0]
         self.assertGreater(int(run("grep", "-c", "BEGIN CERT", root + "/etc/ssl/certs/ca-certificates.crt")), 100)
         self.assertTrue(os.path.isfile(root + "/usr/share/zoneinfo/Europe/Berlin"))
-        for package in ("libc6", "busybox", "libgnutls30", "libstdc++6"):
+        for package in ("libc6", "busybox", "libssl3t64", "curl", "libstdc++6"):
             run("grep", "-q", "^%s .*=" % package, root + "/opt/troupe/licenses/README.txt")
             self.assertTrue(os.path.isfile(root + "/opt/troupe/licenses/%s.txt" % package))
             run("grep", "-qF", '"name": "%s"' % package, root + "/opt/troupe/sbom.cdx.json")
