@@ -32,7 +32,7 @@ from peers.pekko import Pekko
 from peers.postgres import Postgres, missing as postgres_missing
 from peers.redis import Redis, missing as redis_missing
 from restate import Restate, RestateSagas
-from secured import Pair
+from secured import JwtPair, Pair
 
 SECONDS = float(os.environ.get("BENCH_SECONDS", "2"))
 ROUNDS = int(os.environ.get("BENCH_ROUNDS", "3"))
@@ -221,6 +221,8 @@ class Probes:
         if rest == "token":
             return json_lines([f"{self.build}/bench/auth"])[-1]
         name = "safe-" + rest
+        if rest == "jwt":
+            return self._server(name, lambda: JwtPair(os.path.join(self.folder, name), self.build)).run(self.seconds)
         return self._server(name, lambda: Pair(os.path.join(self.folder, name), rest, self.build)).run(self.seconds)
 
     def _pekko(self, rest: str) -> dict[str, float]:

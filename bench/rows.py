@@ -269,6 +269,8 @@ def _safety() -> list[Row]:
         rows += [Row(probe, text, (probe, "value"), (probe, "open_value"), least=least, unit="cmd/s", peer_name="open"),
                  Row(probe + ".cpu", "the same, nodes' CPU per command", (probe, "nodes_us"), (probe, "open_nodes_us"),
                      unit="us", peer_name="open")]
+    rows.append(Row("safe.jwt", "HTTPS, JWT, 256 connections", ("safe.jwt", "value"), ("safe.jwt", "open_value"),
+                    least=0.95, unit="cmd/s", peer_name="token"))
     return rows + [Row("safe.token" + name, text, ("safe.token", field), most=most, unit="ns")
                    for name, text, field, most in (("", "checking a token, 1 command a message", "value", 200),
                                                    (".batched", "the same, 64 a message", "batched", 200),

@@ -1,9 +1,11 @@
 """Nodes with encryption and tokens, and the same work on them and on open ones by turns."""
 
+import json
 import os
 import re
 import statistics
 import subprocess
+import time
 from typing import Callable
 
 from cluster import QUICK, Cluster, call
@@ -87,3 +89,31 @@ class Pair:
     def close(self) -> None:
         self.open.close()
         self.safe.close()
+
+
+class JwtPair(Pair):
+    """Two nodes with HTTPS. The "open" side gets its own token, and the other a JWT with the same permissions."""
+
+    def __init__(self, folder: str, build: str) -> None:
+        import jwt  # Only this benchmark needs PyJWT.
+        from cryptography.hazmat.primitives.asymmetric import rsa
+        key = rsa.generate_private_key(65537, 2048)
+        claims = {"iss": "https://login.example.com", "aud": "troupe", "sub": "auth0|" + "5" * 24,
+                  "exp": int(time.time()) + 86400}
+        os.makedirs(folder, exist_ok=True)
+        with open(folder + "/keys", "w") as keys, open(folder + "/issuers", "w") as issuers:
+            json.dump({"keys": [json.loads(jwt.algorithms.RSAAlgorithm.to_jwk(key.public_key()))]}, keys)
+            issuers.write(f"issuer = user\nurl = {claims['iss']}\naudience = troupe\n"
+                          f"keys = {os.path.abspath(keys.name)}\n")
+            issuers.writelines(f"allow = {right}\n" for right in RIGHTS[1::2])
+        self.open, self.safe = (own, other) = [
+            Secured(os.path.join(folder, name), "--http", "127.0.0.1:0", "--issuers", issuers.name, build=build)
+            for name in ("token", "jwt")]
+        try:
+            own.of(1)
+            other.of(1)
+            self.loads = (self._over_http(own, own.token, own.ca),
+                          self._over_http(other, jwt.encode(claims, key, "RS256"), other.ca))
+        except BaseException:
+            self.close()
+            raise

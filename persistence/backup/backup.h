@@ -225,6 +225,8 @@ RT_NODISCARD rt_err ps_backup_refresh(struct ps_backup *backup, struct rt_errinf
  * sealed the backup. */
 RT_NODISCARD rt_err ps_backup_seal(
 	struct ps_backup *backup, uint64_t standby, struct rt_errinfo *info);
+/* Lists the files again, to update sealed_by. */
+RT_NODISCARD rt_err ps_backup_find_seal(struct ps_backup *backup, struct rt_errinfo *info);
 /* Returns RT_E_EXISTS, with advice for a writer, if the last listing has found a seal. */
 RT_NODISCARD rt_err ps_backup_check_unsealed(
 	const struct ps_backup *backup, struct rt_errinfo *info);

@@ -31,6 +31,11 @@ rt_err ps_seal_find(struct ps_backup *backup, struct rt_errinfo *info)
 	return err;
 }
 
+rt_err ps_backup_find_seal(struct ps_backup *backup, struct rt_errinfo *info)
+{
+	return ps_storage_list(backup, info);
+}
+
 rt_err ps_backup_check_unsealed(const struct ps_backup *backup, struct rt_errinfo *info)
 {
 	return backup->sealed_by == 0

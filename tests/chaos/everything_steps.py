@@ -9,6 +9,7 @@ from unittest import mock
 
 from everything_world import BANK, DONE, Name, Wallet, World, run_troupe
 from backup_follow import Follower
+from backup_standby import Standby
 from cluster import SHARDS
 from s3_server import S3
 from troupe import NotFound, Refused
@@ -25,7 +26,7 @@ def step(weight):
 
 
 class Steps(World):
-    follower = None  # the continuous backup of the current history
+    follower = standby = None  # the continuous backup of the current history, and its standby
 
     def choose(self, type, number):
         ids = [id for id in self.live(type) if id != BANK]
@@ -279,7 +280,7 @@ class Steps(World):
 
     @step(1)
     def follow(self):
-        """Begins a continuous backup to a bucket, or kills it and starts it again."""
+        """Begins a continuous backup to a bucket and a standby, or kills them and starts them again."""
         if self.follower:
             self.follower.last()  # It must have outlived all steps since its start.
             self.follower.kill()
@@ -292,6 +293,12 @@ class Steps(World):
         self.follower = self.enterContext(Follower(self.backups, "--keep", "3000d", "--interval", "100ms", "--timeout",
                                                    str(self.patience), env={**os.environ, "TROUPE_URL": self.url}))
         self.wait("the continuous backup has caught up", self.follower.last)
+        if self.standby:
+            self.standby.status()  # It too must have outlived those steps.
+            self.standby.kill()
+            self.standby.wait()
+        self.standby = self.enterContext(Standby(self.backups, f"{self.nodes[0].data}-{self.s3.bucket}", "--interval",
+                                                 "100ms"))
 
     @step(1)
     def copy(self):
@@ -310,6 +317,8 @@ class Steps(World):
         if self.follower:
             self.follower.stop()
             self.follower = None
+            self.standby.kill()
+            self.standby = None
         for node in self.nodes:
             node.kill9()
         self.check_kinds(self.nodes[0])
@@ -334,13 +343,20 @@ class Steps(World):
 
     @step(1)
     def restore(self, age):
-        """Goes back to the last backup or, if `age` is odd, to a moment before it."""
+        """Goes back to the last backup or, if `age` is odd, to a moment before it. Mostly promotes a standby."""
         if self.backed_up is None or self.follower:
             self.backup()
         moments, self.rules = self.backed_up
         first, moment = self.nodes[0], moments[-1 - age % len(moments)]
+        standby = self.standby if age % 4 < 3 else None
+        if standby:
+            self.wait("the standby has caught up", lambda: standby.status()["state"] == "following")
         self.lose_cluster()
         words = ["restore", self.backups, "--data", first.data, "--json"]
+        if standby:
+            standby.wait()
+            os.rename(standby.data, first.data)
+            words = ["standby", "promote", first.data, "--json"]
         done = run_troupe(*words, "--at", str(moment.time_ms)) if age % 2 else None
         if done is None or "a later sweep" in done.err:
             done, moment = run_troupe(*words), moments[-1]

@@ -225,6 +225,8 @@ class Examples(Shell):
         self.all_of("token add", "token list", "token revoke", "whoami", "cluster invite", "context add",
                     "context select", "context list", "context status", "context remove", "status", "usage", "types",
                     "describe")
+        self.sh(self.take("login"), USAGE, "offers no login")  # single_sign_on.py has a provider.
+        self.all_of("logout")
         self.endless("audit", "shop")
         self.env["TROUPE_URL"] = "ipc://%s/local.sock" % node.data  # which spares each command a handshake
 
@@ -307,7 +309,12 @@ class Examples(Shell):
         self.all_of("backup list", "backup verify", "backup expired")
         self.example("restore")
         shutil.rmtree(self.path("restored"))
-        self.all_of("restore")
+        self.example("restore")
+        self.example("restore")
+        with self.running(self.take("restore")) as output:
+            until(self, lambda: "caught up" in output())
+            self.all_of("standby status", "standby promote")
+        shutil.rmtree(self.path("backup/shop"))
         self.example("backup")
         self.ours["s3://acme/shop"] = "backup/followed"  # backup_follow.py has a bucket.
         self.write("backup.key", "5a" * 32)

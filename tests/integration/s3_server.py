@@ -194,11 +194,11 @@ class Handler(http.server.BaseHTTPRequestHandler):
 class S3(http.server.ThreadingHTTPServer):
     """fault(request) may block, and returns None, a response, CUT, LOSE or TRUNCATE."""
 
-    def __init__(self, in_memory=False, tls=None):
-        super().__init__(("127.0.0.1", 0), Handler)
+    def __init__(self, in_memory=False, tls=None, host="127.0.0.1"):
+        super().__init__((host, 0), Handler)
         self.socket = tls.wrap_socket(self.socket, server_side=True) if tls else self.socket
         self.store = functools.partial(forward, seaweed()) if os.environ.get("WEED") and not in_memory else Memory()
-        self.bucket, self.url = "b" + secrets.token_hex(6), f"http{'s' if tls else ''}://127.0.0.1:{self.server_port}"
+        self.bucket, self.url = "b" + secrets.token_hex(6), f"http{'s' if tls else ''}://{host}:{self.server_port}"
         self.fault, self.counts, self.identities = lambda request: None, collections.Counter(), []
         self.users, self.connections = {KEY: (SECRET, None)}, set()
         self.call("PUT", "")

@@ -54,6 +54,7 @@ CASES = [
     Case(call(wire.STATUS), "status"),
     Case(call(wire.PING), NONE),
     Case(call(wire.CLUSTER, name="presence", json=False), NONE),
+    Case(call(wire.CLUSTER, name="logins"), NONE),
     Case(call(wire.CLUSTER, name="caller"), ANY),
     Case(call(wire.CLUSTER, name="authority"), ANY),
     Case(call(wire.CLUSTER, name="status"), "status"),

@@ -4,6 +4,7 @@
     bucket.py loss [--rounds 20]      destroys three nodes and the backup's process at a random moment, and restores
     bucket.py rate [--rounds 5]       commands a second with and without the backup
     bucket.py faults [--outage 600]   requests a day; then failing requests, and an outage
+    bucket.py standby                 how fast a standby applies ten million events, and serves after its promotion
 
 Ends with an error if a restore is not consistent, or lacks a command from before its last backup.
 """
@@ -27,6 +28,7 @@ from typing import Any, Iterator
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "integration"))
 from backup import wire  # noqa: E402
 from backup_follow import Follower  # noqa: E402
+from backup_standby import Standby  # noqa: E402
 from cluster import Member  # noqa: E402
 from node import Node, troupe, until  # noqa: E402
 from s3_server import CUT, LOSE, S3, TRUNCATE, error  # noqa: E402
@@ -39,17 +41,17 @@ CHECK = unittest.TestCase()
 class Site(contextlib.ExitStack):
     """Three nodes and an empty bucket."""
 
-    def start(self) -> "Site":
+    def start(self, count: int = 3) -> "Site":
         self.directory = self.enter_context(tempfile.TemporaryDirectory(prefix="troupe-bench-", dir="/var/tmp"))
         self.s3 = self.enter_context(S3())
         self.nodes: list[Any] = []
-        for name in "n1", "n3", "n5":
+        for name in ("n1", "n3", "n5")[:count]:
             self.nodes.append(self.enter_context(Member(self.directory, name, self.nodes and self.nodes[0].url)))
         self.env = {**os.environ, **self.s3.environment(), "TROUPE_URL": ",".join(node.url for node in self.nodes)}
         Path(self.directory, "key").write_text(secrets.token_hex(32))
         self.backup = f"s3://{self.s3.bucket}/shop", "--master-key", self.directory + "/key"
         self.acknowledged: list[float] = []
-        until(CHECK, lambda: all(sum(replica["voter"] for replica in group["replicas"]) == 3 and not group["moving"]
+        until(CHECK, lambda: all(sum(replica["voter"] for replica in group["replicas"]) == count and not group["moving"]
                                  and group["preferred"] in (0, group["leader"])
                                  for group in self.call("cluster", "status")[0]["groups"]), 300)
         return self
@@ -175,13 +177,39 @@ def faults(options: argparse.Namespace) -> None:
         print("the restore has everything")
 
 
+def standby(_: argparse.Namespace) -> None:
+    """The standby is stopped during the load, because it would share the cores with the cluster."""
+    def catch_up() -> Any:
+        process = site.enter_context(Standby(site.backup[0], data, *site.backup[1:], env=site.env))
+        while not process.has(follower.last()):
+            time.sleep(.25)
+        return process
+    with Site() as site:
+        follower, data = site.start(1).follow(), site.directory + "/standby"
+        catch_up().kill()
+        while sum(part["records"] for part in follower.parts) < 10_000_000:
+            site.call("bench", "--seconds", "10s", "--entities", "100000", "--batch", "64")
+        site.call("send", "account/last", "Open")
+        follower.stop()
+        site.nodes[0].close()
+        began = time.monotonic()
+        records = catch_up().status()["records"]
+        print(f"{records:,} records applied at {records / (time.monotonic() - began):,.0f} a second", flush=True)
+        began = time.monotonic()
+        CHECK.assertTrue(site.call("standby", "promote", data)[0]["fromStandby"])
+        print(f"promoted after {time.monotonic() - began:.1f} s", flush=True)
+        with Node(data=data, timeout=600) as node, wire.RetryingClient(node.url) as client:
+            CHECK.assertEqual(client.command("account", "last", "Deposit", {"amount": 1}).code, wire.OK)
+            print(f"first command after {time.monotonic() - began:.1f} s")
+
+
 if __name__ == "__main__":
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("what", choices=["loss", "rate", "faults"])
+    parser.add_argument("what", choices=["loss", "rate", "faults", "standby"])
     parser.add_argument("--rounds", type=int)
     parser.add_argument("--rate", type=int, default=10_000)
     parser.add_argument("--outage", type=int, default=600)
     arguments = parser.parse_args()
     if not os.environ.get("WEED"):
         parser.error("set WEED")
-    {"loss": loss, "rate": rate, "faults": faults}[arguments.what](arguments)
+    {"loss": loss, "rate": rate, "faults": faults, "standby": standby}[arguments.what](arguments)

@@ -166,6 +166,7 @@ static rt_err applying_take_file(struct tr_applying *applying, struct rt_errinfo
 	RT_TRY(tr_standby_check(state, backup, info));
 	const struct ps_backup_part *part = ps_backup_last(backup);
 	if (!applying_is_due(applying, part->time_ms)) {
+		RT_TRY(ps_backup_find_seal(backup, info));
 		return RT_E_AGAIN;
 	}
 	/* The file of the keys is read each time, so that a new key needs no restart. */

@@ -23,6 +23,7 @@
 
 static atomic_bool standby_stops;
 static int standby_locks = -1;
+static uint64_t standby_behind_ms; /* the start, or the last failure */
 
 static void standby_signalled(int number)
 {
@@ -121,13 +122,19 @@ static void standby_report(struct tr_applying *applying, rt_err err, struct rt_e
 {
 	struct tr_standby_state *state = &applying->state;
 	const bool was_failing = state->error.text[0] != '\0';
-	if (err == RT_E_AGAIN && (was_failing || state->caught_up_ms == 0)) {
+	/* If files arrive faster than a round trip, the standby never sees the backup's end. */
+	const bool has_caught_up =
+		err == RT_E_AGAIN ||
+		(err == RT_OK && state->time_ms + state->delay_ms > standby_behind_ms);
+	if (has_caught_up && (was_failing || state->caught_up_ms == 0)) {
 		tr_terminal_error("the standby has caught up with %s", state->backup);
 	}
-	if (err == RT_E_AGAIN) {
-		state->caught_up_ms = rt_clock_wall_ms();
+	if (has_caught_up) {
+		state->caught_up_ms =
+			err == RT_OK ? state->time_ms + state->delay_ms : rt_clock_wall_ms();
 		state->error.text[0] = '\0';
 	} else if (err != RT_OK && err != RT_E_CLOSED) {
+		standby_behind_ms = rt_clock_wall_ms();
 		if (err != RT_E_EXISTS &&
 			strcmp(state->error.text, rt_errinfo_text(info, err)) != 0) {
 			tr_terminal_error("%s; retrying", rt_errinfo_text(info, err));
@@ -148,6 +155,7 @@ static rt_err standby_run(
 	(void)sigaction(SIGINT, &action, NULL);
 	(void)sigaction(SIGTERM, &action, NULL);
 	(void)signal(SIGPIPE, SIG_IGN);
+	standby_behind_ms = rt_clock_wall_ms();
 	for (uint64_t due_ms = 0; !standby_stops;) {
 		if (standby_must_yield()) {
 			tr_applying_close(applying);

@@ -14,6 +14,7 @@
 #include "runtime/base/clock.h"
 #include "runtime/base/duration.h"
 #include "runtime/base/instant.h"
+#include "runtime/base/log.h"
 
 #define CURRENT_MS 180000u /* three times the longest interval */
 #define POLL_MS    100
@@ -93,6 +94,7 @@ rt_err tr_standby_server_open(const char *address, const char *data, struct tr_s
 	}
 	rt_background_init(&server->thread);
 	*out = server;
+	rt_log_set_level(RT_LOG_INFO); /* for the line with the port */
 	RT_TRY(tr_probes_listen(&server->probes, address, info));
 	return rt_background_start(&server->thread, standby_server_run, server)
 		       ? RT_OK
