@@ -76,10 +76,10 @@ completion_path   = $(PREFIX)/share/$(lastword $(subst :, ,$(1)))
 DATA_FILES  := $(filter-out %_test.yml,$(patsubst packaging/%,%,\
 	$(wildcard $(addprefix packaging/,grafana/* prometheus/* container/*.yaml helm/*.* helm/templates/* trouped.conf))))
 # Pages lie beside each other there, so links lose their folder; what they point to comes along.
-DOC_PAGES   := README.md ARCHITECTURE.md CHANGELOG.md CONTRIBUTING.md $(wildcard docs/*.md)
+DOC_PAGES   := README.md ARCHITECTURE.md CHANGELOG.md CONTRIBUTING.md SECURITY.md $(wildcard docs/*.md)
 DOC_LINKS   := sed -e 's|](docs/|](|g' -e 's,](\.\./\(proto\|sdk/c/queue\)/,](../../troupe/,g' \
 	-e 's,](\.\./\(actors/access\|packaging\|persistence\)/,](../../troupe/,g' \
-	-e 's,](\.\./\(README\|ARCHITECTURE\|CHANGELOG\),](\1,g' -e 's,\[\([^]]*\)](\.\./\(tests/[^)]*\)),\1 (\2 in the source),g'
+	-e 's,](\.\./\(README\|ARCHITECTURE\|CHANGELOG\|SECURITY\),](\1,g' -e 's,\[\([^]]*\)](\.\./\(tests/[^)]*\)),\1 (\2 in the source),g'
 DOC_FILES   := LICENSE $(wildcard docs/*.png docs/*.svg)
 SHOP_FILES  := $(filter-out %.pb-c.c %.pb-c.h,$(wildcard docs/shop/*.html \
 	$(addprefix docs/shop/*/,Makefile *.c *.h *.proto *.py *.ts *.json *.java)))

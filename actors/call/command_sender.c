@@ -51,12 +51,21 @@ static bool sender_is_derived(struct rt_bytes id, uint32_t content, struct rt_by
 			       (id.size == PROCESS_ID_BYTES && depends_on.size > 0)));
 }
 
+static bool sender_is_subject(struct rt_bytes by)
+{
+	return by.size > 0 && memchr(by.data, '#', by.size) != NULL;
+}
+
 static enum ac_sender_match sender_compare_marked(
 	const struct pr_call *in, uint32_t content, const struct ps_record *record)
 {
 	bool identical = in->fingerprint == record->fingerprint;
 	bool same_name = rt_bytes_equal(in->by, record->by);
 	bool same_content = content != 0 && content == record->content;
+	/* A renewed JWT keeps its name, so this is another person and not a rotated token. */
+	if (!same_name && sender_is_subject(in->by) && sender_is_subject(record->by)) {
+		return AC_SENDER_OTHER;
+	}
 	if (in->permissions != record->permissions) {
 		/* The senders' permissions differ. If another token's command was refused, this
 		 * call must not count as its retry, or it would get that stored refusal. */

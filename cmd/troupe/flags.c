@@ -268,7 +268,7 @@ const struct tr_flag tr_flags[] = {
 	{"at", TR_TEXT, AT(backup.at), TR_FLAG_RESTORE | TR_FLAG_PROMOTE, "TIME|POSITION",
 		"restore to a time (2026-11-29T12:00:00Z), SHARD:OFFSET or a feed position "
 		"(default: the last backup)"},
-	{"backup", TR_NUMBER, AT(backup.number), TR_FLAG_RESTORE, "N",
+	{"backup", TR_NUMBER, AT(backup.number), TR_FLAG_RESTORE | TR_FLAG_PROMOTE, "N",
 		"ignore the backups after number N of backup list"},
 	{"only", TR_TEXT, AT(backup.only), TR_FLAG_RESTORE, "TYPE/ID",
 		"restore one entity into a running cluster; --at may then be a sequence number"},

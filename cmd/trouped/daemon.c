@@ -427,6 +427,15 @@ static rt_err open_traces(struct td_daemon *server, struct rt_errinfo *info)
 	return options.url != NULL ? td_traces_open(&options, &server->traces, info) : RT_OK;
 }
 
+/* The directory alone counts too, or a standby that never began would become an empty cluster. */
+static bool is_standby(const char *data)
+{
+	char *path = ps_path(data, sh_node_has_data(data) ? PS_STANDBY_STATE : PS_STANDBY_DIR);
+	const bool is = ps_exists(path);
+	free(path);
+	return is;
+}
+
 rt_err td_daemon_start(struct td_daemon *server, struct rt_errinfo *info)
 {
 	const struct td_config *config = &server->config;
@@ -434,7 +443,7 @@ rt_err td_daemon_start(struct td_daemon *server, struct rt_errinfo *info)
 	RT_TRY(fill_registry(server, info));
 	RT_TRY(name_projections(server, info));
 	name_instance(server);
-	if (ps_file_size(config->data, "/" PS_STANDBY_STATE) > 0) {
+	if (is_standby(config->data)) {
 		return rt_errinfo_set(info, RT_E_INVAL,
 			"%s is a standby; troupe standby promote makes it a node's data directory",
 			config->data);

@@ -4,6 +4,8 @@ image:
   tag: ""  # default: the chart's version
   pullSecrets: []
 replicas: 3
+# How long a pod may take to start, and how long a node that is to stop waits for the others to catch up.
+waitMinutes: 10
 clusterDomain: cluster.local
 # The secret with the CA and the tokens. Empty: the chart generates NAME-bootstrap, which needs `helm install`.
 existingSecret: ""

@@ -46,7 +46,8 @@ static bool bootstrap_knows_port(const struct sh_node *node)
 /* Returns the socket on which a new node listens for a cluster that dials it as a member, which
  * would show that the node has lost its data. Returns -1 on a node that requires TLS: such a node
  * cannot authenticate callers yet, so it ignores them. If it then founds a second cluster, that
- * would still be noticed, because the second cluster knows none of the first one's tokens. */
+ * would still be noticed, because the second cluster knows none of the first one's tokens. With
+ * --bootstrap it would know them, but then it founds one only if all nodes of --join are new. */
 static int bootstrap_probe_socket(const struct sh_node *node)
 {
 	const struct sh_node_keys *keys = &node->options.keys;

@@ -73,7 +73,7 @@ class Case(Following):
         return "--at", str(all_events(self.client)[-1].time_ms)
 
     def plant(self):
-        value = secrets.token_urlsafe(24)
+        self.planted = value = secrets.token_urlsafe(24)
         self.do(self.ann, "Deposit", amount=1, ref=value)
         return lambda standby: subprocess.run(["grep", "-rqse", value, standby.data]).returncode == 0
 
@@ -149,6 +149,7 @@ class Promotion(Case):
         before, at = all_events(self.client), self.moment()
         self.run_it("delete", "account/" + self.ann, "--why", "a mistake", says="^")
         self.backup()
+        self.backup("--full")
         standby = self.standby("--delay", "1h")
         self.assertEqual(standby.status()["backup"], 2)
         self.assertEqual(all_events(self.promote(standby, *at)), before)
@@ -157,6 +158,33 @@ class Promotion(Case):
         before, at = all_events(self.client), self.moment()
         self.take()
         self.assertEqual(all_events(self.promote(self.standby(), *at, says="past the restore point")), before)
+
+    def test_a_damaged_store_is_not_used(self):
+        self.plant()
+        self.take()
+        with self.standby() as standby:  # A sweep moves the records from the journal into tables.
+            self.do("other", "Open")
+            self.do("other", "Deposit", amount=1, ref="personal")
+            self.run_it("erase", "account/other", "--why", "test", says="^")
+            self.catch_up(standby)
+        table = max(Path(standby.data).rglob("*.sst"), key=lambda path: self.planted.encode() in path.read_bytes())
+        table.write_bytes(table.read_bytes().replace(self.planted.encode(), b"x" * len(self.planted)))
+        self.assertEqual(all_events(self.promote(standby, says="the whole backup")), all_events(self.client))
+
+    def test_a_damaged_last_file_leaves_a_seal_that_shows_and_an_earlier_backup(self):
+        self.place = self.folder + "/shop"
+        self.take()
+        before = all_events(self.client)
+        self.standby().__exit__(None, None, None)
+        self.take()
+        content = (file := Path(self.place, "000002.backup")).read_bytes()
+        file.write_bytes(content[:520] + bytes([content[520] ^ 1]) + content[521:])
+        standby = self.standby("--delay", "1h")
+        self.assertIn("is sealed", run_troupe("standby", "promote", standby.data).err)
+        until(self, lambda: "is sealed" in standby.status()["error"])
+        self.assertTrue(run_troupe("standby", "promote", standby.data, "--backup", "1", "--json").answer["fromStandby"])
+        with Node(data=standby.data) as node, wire.RetryingClient(node.url) as client:
+            self.assertEqual(all_events(client), before)
 
     def test_an_erasure_after_the_point_is_repeated(self):
         is_in = self.plant()
@@ -240,6 +268,21 @@ class Applying(Case):
         self.take()
         self.run_it("restore", self.place, "--data", standby.data, "--follow", code=USAGE, says="does not continue")
         self.run_it("standby", "promote", standby.data, code=USAGE, says="does not continue")
+
+    def test_another_history_of_the_cluster_is_refused_after_its_files_have_expired(self):
+        self.place = self.folder + "/shop"
+        self.node.terminate()
+        snapshot = shutil.copytree(self.node.data, self.folder + "/snapshot")
+        self.node.start()
+        self.take()
+        with self.standby() as standby:
+            shutil.rmtree(self.place)
+        self.node = self.enterContext(Node(data=snapshot))
+        self.client = self.enterContext(wire.RetryingClient(self.node.url))
+        for _ in range(2):
+            self.take("--keep", "latest")
+        self.run_it("restore", self.place, "--data", standby.data, "--follow", code=USAGE, says="they differ")
+        self.run_it("standby", "promote", standby.data, code=USAGE, says="they differ")
 
 
 if __name__ == "__main__":

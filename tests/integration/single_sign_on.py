@@ -168,8 +168,9 @@ class Validation(Case):
 
     def test_where_tokens_are_optional_a_foreign_jwt_is_ignored(self):
         self.web = self.enterContext(Web(self.enterContext(Node(args=self.options(RULES)))))
-        self.assertEqual([self.http(token, "/v1/account/x/Open", {}).status
+        self.assertEqual([self.http(token, "/v1/account/x/Open", {}, Troupe_Metadata=f'{{"{SUBJECT}":"a/b"}}').status
                           for token in (self.sign(), self.sign(iss="https://other.example"))], [403, 200])
+        self.assertFalse(self.web.request("GET", "/v1/account/x/events")["events"][0].get("metadata"))
 
 
 class Rules(Case):
@@ -232,6 +233,14 @@ class Subjects(Case):
         self.assertEqual(events[0]["metadata"], {SUBJECT: "user/ann", "a": '"'})
         self.assertEqual(events[0]["by"], "user#" + hashlib.sha256(b"user/ann").hexdigest()[:16])
 
+    def test_a_command_id_belongs_to_its_subject(self):
+        self.start("allow = write")
+        self.carts()
+        for sub in "ann", "bob", "ann", "bob":
+            answer = self.http(self.sign(sub, pad="x" * 5500), "/v1/cart/a/Sign", {}, Idempotency_Key="k", Pad="x" * 999)
+            self.assertEqual(answer.status, 200)
+        self.assertEqual(self.subjects("cart/a"), ["user/ann", "user/bob"])
+
     def test_timers_sagas_transactions_and_the_audit_log_name_it(self):
         self.start()
         self.carts()
@@ -254,11 +263,15 @@ class Subjects(Case):
             self.cli("send cart/shared Add '{\"item\":\"tea\"}'", self.sign(sub))
         self.cli(f"backup {self.home}/backup")
         self.cli("send cart/other Remind '{\"seconds\":9999}'", self.sign(name))
+        self.cli(f"backup {self.home}/backup")
+        self.cli("process cancel packing 0:1", self.sign(name), code=None)
         self.assertIn("reminder of cart/other", self.cli(f"erase user/{name} --why test", code=1).err)
         self.cli("timers cart/other --clear reminder")
         self.cli(f"erase user/{name} --why test")
         self.assertRegex(" ".join(self.subjects("cart/shared")), r"^erased-[\d-]+ user/bob$")
         self.cli(f"backup {self.home}/backup")
+        held = self.cli(f"restore {self.home}/backup --backup 2 --data {self.home}/held --json").answer["heldTimers"]
+        self.assertEqual(held, 1)
         self.cli(f"restore {self.home}/backup --backup 1 --data {self.home}/restored")
         self.assertEqual(subprocess.run(["grep", "-rls", name, self.node.data, self.home / "restored"],
                                         capture_output=True).stdout, b"")

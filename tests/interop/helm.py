@@ -92,6 +92,7 @@ class Helm(unittest.TestCase):
         before = self.call(kept)
         self.call(f"helm upgrade shop {CHART} --reuse-values --set standby.of=")
         self.assertEqual(self.admitted(), ["shop", "shop-backup", "shop-worker-app"])
+        self.assertIn("runs a cluster", self.call(f"helm upgrade shop {CHART} --set standby.of=s3://a/b", ok=False))
         self.call("helm uninstall shop")
         self.call(f"helm install shop {CHART}")
         self.assertEqual(self.call(kept), before)

@@ -70,7 +70,7 @@ class RealProvider(single_sign_on.Case):
         print(json.dumps([url + "/console.html" for url in (self.url, self.shop)]), file=self.provider.stdin,
               flush=True)
         with self.node.local() as client:
-            self.login, = until(self, lambda: [one for one in client.cluster("logins")["logins"] if one["tokenUrl"]])
+            self.login, = until(self, lambda: [one for one in client.cluster("logins") if one["tokenUrl"]])
 
     def consent(self, browser, user):
         browser.until("return document.querySelector('[name=login]')")
@@ -113,7 +113,8 @@ class RealProvider(single_sign_on.Case):
     def test_the_command_line(self):
         self.cli("context add prod --url " + self.node.url, "")
         login = self.enterContext(subprocess.Popen([troupe(), "login", "--context", "prod"], text=True,
-                                                   env={"HOME": str(self.home)}, stderr=subprocess.PIPE))
+                                                   env={"HOME": str(self.home)}, stdout=subprocess.DEVNULL,
+                                                   stderr=subprocess.PIPE))
         self.addCleanup(login.kill)
         browser = self.enterContext(Browser())
         browser.open(next(found[0] for line in login.stderr if (found := re.search(r"http://\S+", line))))

@@ -22,6 +22,11 @@ static struct troupe_client *job_open_client(const struct td_job *job, char erro
 	const struct troupe_client_options options = {.url = jobs->url};
 	struct troupe_credentials credentials = {.token = job->token};
 	char as[sizeof(PR_TOKEN_AS) + LD_NAME_CHARS];
+	if (strchr(job->settings.by, '#') != NULL) {
+		snprintf(error, LD_TEXT_BYTES,
+			"a load can outlast a JWT; use a token of troupe token add");
+		return NULL;
+	}
 	if (jobs->local) {
 		snprintf(as, sizeof(as), PR_TOKEN_AS "%s", job->settings.by);
 		credentials.token = as;

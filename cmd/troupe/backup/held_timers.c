@@ -18,6 +18,7 @@ struct held_row {
 	uint64_t ticket;
 	/* The row is a transaction's lock, which is kept unchanged. Other rows are suspended. */
 	bool is_lock;
+	bool is_of_erased;      /* as held_is_of_erased says */
 	struct rt_bytes timers; /* the packed row to write; malloc'd */
 };
 
@@ -90,10 +91,18 @@ static void held_take_sweep(struct tr_held_timers *held, const struct tr_stored 
 static bool held_may_have_values(const struct tr_held_timers *held, const struct ps_timer *timer)
 {
 	const struct rt_bytes pid = ac_pending_entity_of(timer);
-	struct ac_subjects *subjects = &held->erasures->again.plan.subjects;
 	return pid.size > 0 && tr_erasures_concern(held->erasures, pid) &&
-	       (ac_pending_has_values(&subjects->marks, timer) ||
-		       ac_subjects_find_sender(subjects, timer->metadata, NULL) != NULL);
+	       ac_pending_has_values(&held->erasures->again.plan.subjects.marks, timer);
+}
+
+/* Returns true if the timer names an erased sender. Its entity need not have an event of theirs. */
+static bool held_is_of_erased(const struct tr_held_timers *held, const struct ps_record *record,
+	const struct ps_timer *timer)
+{
+	struct ac_subjects *subjects = &held->erasures->again.plan.subjects;
+	subjects->record_ms = record->time_ms;
+	return ac_pending_entity_of(timer).size > 0 &&
+	       ac_subjects_find_sender(subjects, timer->metadata, NULL) != NULL;
 }
 
 void tr_held_timers_take(struct tr_held_timers *held, const struct tr_stored *stored)
@@ -116,9 +125,12 @@ void tr_held_timers_take(struct tr_held_timers *held, const struct tr_stored *st
 		}
 		const bool is_lock =
 			rt_bytes_is(timer.pid, PS_TOGETHER_PID) && timer.payload.size > 0;
-		if (timer.due_ms != 0 && (is_lock || held_may_have_values(held, &timer))) {
+		const bool is_of_erased = held_is_of_erased(held, &stored->record, &timer);
+		if (timer.due_ms != 0 &&
+			(is_lock || is_of_erased || held_may_have_values(held, &timer))) {
 			row = ps_pid_table_put(&held->pending, rt_bytes_str(key));
 			row->is_lock = is_lock;
+			row->is_of_erased = is_of_erased;
 			row->shard = stored->shard;
 			row->ticket = ps_ticket(stored->offset, i);
 			row->timers = held_pack(is_lock ? timer : held_hold(timer));
@@ -135,8 +147,8 @@ void tr_held_timers_conclude(struct tr_held_timers *held, const uint64_t *ends)
 		struct rt_bytes rest = row->timers, packed;
 		struct ps_timer timer;
 		if (!row->is_lock && rest.size > 0 && ps_timers_next(&rest, &packed, &timer) &&
-			tr_erasures_come_later(
-				held->erasures, ac_pending_entity_of(&timer), ends) &&
+			(row->is_of_erased || tr_erasures_come_later(held->erasures,
+						      ac_pending_entity_of(&timer), ends)) &&
 			(timer.queue.size > 0 || !tr_erasures_end_after(held->erasures, timer.pid,
 							 ps_ticket_offset(row->ticket)))) {
 			rt_byte_list_add(&held->rows[row->shard], row->timers);
@@ -154,9 +166,11 @@ void tr_held_timers_hold(struct tr_held_timers *held, const struct ps_record *re
 	while (ps_timers_next(&rest, &packed, &timer)) {
 		struct ps_timer named = timer;
 		named.pid = timer.pid.size > 0 ? timer.pid : record->pid;
-		const bool holds =
-			timer.due_ms != 0 && held_may_have_values(held, &named) &&
-			tr_erasures_come_later(held->erasures, ac_pending_entity_of(&named), ends);
+		const bool holds = timer.due_ms != 0 &&
+				   (held_is_of_erased(held, record, &named) ||
+					   (held_may_have_values(held, &named) &&
+						   tr_erasures_come_later(held->erasures,
+							   ac_pending_entity_of(&named), ends)));
 		packed = held_pack(holds ? held_hold(timer) : timer);
 		pr_buffer_add(out, rt_bytes_chars(packed), packed.size);
 		rt_bytes_free(packed);

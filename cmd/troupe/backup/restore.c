@@ -28,7 +28,7 @@
 struct restore_source {
 	const char *data; /* NULL if there is none */
 	int locks;
-	bool promotes;
+	bool promotes, has_sealed;
 	struct tr_standby_state state;
 };
 
@@ -41,7 +41,7 @@ static rt_err restore_clone(
 	if (!source->promotes) {
 		tr_standby_leave_store(source->locks);
 	}
-	return err;
+	return err == RT_E_IO ? RT_E_CORRUPT : err; /* The backup may still serve. */
 }
 
 static rt_err restore_make(struct tr_restoring *restoring, const char *dir, const char *beside,
@@ -57,6 +57,16 @@ static rt_err restore_make(struct tr_restoring *restoring, const char *dir, cons
 		tr_terminal_error("data that was removed before the backup is back until the node "
 				  "has swept it again: %s",
 			why.text);
+	}
+	/* Without a standby, the records are patched as they are copied. */
+	for (uint32_t i = 0; restoring->known != NULL && i < ps_store_shard_count(store); i++) {
+		const struct ps_sweep_status sweep = ps_sweep_status_of(store, i);
+		if (sweep.patched > sweep.applied) {
+			tr_terminal_error(
+				"the old cluster had not yet swept some erased values from "
+				"its files; run troupe sweep --now on the new one");
+			break;
+		}
 	}
 	ps_store_close(store);
 	char *from = ps_path(beside, "db");
@@ -258,11 +268,35 @@ static rt_err restore_open(const struct tr_options *options, const char *path,
 	return RT_OK;
 }
 
+/* Goes back to the set that was current at the restore point, if the standby has not left that set
+ * yet. A later set knows no earlier ends of the logs, and lacks what was swept in between. */
+static void restore_choose_set(struct tr_options *options, const struct tr_standby_state *state,
+	struct ps_backup **backup, struct tr_point *point)
+{
+	for (bool opens = true; opens && point->time_ms < (*backup)->parts[0].time_ms &&
+				(*backup)->parts[0].number > state->number;) {
+		struct tr_options earlier = *options;
+		struct ps_backup *set = NULL;
+		struct tr_point at = {0};
+		earlier.backup.number = (*backup)->parts[0].number - 1;
+		opens = restore_open(&earlier, state->backup, &set, &at, &(struct rt_errinfo){0}) ==
+			RT_OK;
+		tr_point_done(opens ? point : &at);
+		ps_backup_close(opens ? *backup : set);
+		if (opens) {
+			*options = earlier;
+			*backup = set;
+			*point = at;
+		}
+	}
+}
+
 /* Seals the backup once the options are known to be good, and reads it again if it has grown. */
-static rt_err restore_seal(const struct tr_options *options, const struct restore_source *source,
+static rt_err restore_seal(const struct tr_options *options, struct restore_source *source,
 	struct ps_backup **backup, struct tr_point *point, struct rt_errinfo *info)
 {
 	RT_TRY(ps_backup_seal(*backup, source->state.id, info));
+	source->has_sealed = true;
 	if (!ps_backup_has_files(*backup, ps_backup_last(*backup)->number + 1, UINT32_MAX)) {
 		return RT_OK;
 	}
@@ -274,13 +308,16 @@ static rt_err restore_seal(const struct tr_options *options, const struct restor
 
 /* *has_standby says whether to start from the standby's store, and is cleared if that has failed
  * where a restore without it may succeed. */
-static enum tr_exit restore_attempt(const struct tr_options *options, const char *path,
-	const struct restore_source *source, bool *has_standby)
+static enum tr_exit restore_attempt(struct tr_options *options, const char *path,
+	struct restore_source *source, bool *has_standby)
 {
 	struct ps_backup *backup = NULL;
 	struct tr_point point = {0};
 	struct rt_errinfo info = {0};
 	rt_err err = restore_open(options, path, &backup, &point, &info);
+	if (err == RT_OK && *has_standby && point.time_ms != 0) {
+		restore_choose_set(options, &source->state, &backup, &point);
+	}
 	if (err == RT_OK && (*has_standby || source->promotes)) {
 		err = tr_standby_check(&source->state, backup, &info);
 	}
@@ -307,17 +344,18 @@ static enum tr_exit restore_attempt(const struct tr_options *options, const char
 	return code;
 }
 
-static enum tr_exit restore_from_locked(
-	struct tr_options options, const struct restore_source *source)
+static enum tr_exit restore_from_locked(struct tr_options options, struct restore_source *source)
 {
-	const struct tr_standby_state *state = &source->state;
+	struct tr_standby_state *state = &source->state;
 	if (options.backup.keys == NULL && options.backup.master_key == NULL) {
 		options.backup.keys = state->keys[0] != '\0' ? state->keys : NULL;
 		options.backup.master_key = state->master_key[0] != '\0' ? state->master_key : NULL;
 	}
+	if (options.backup.number != 0 && options.backup.number < state->number) {
+		state->number = 0; /* The standby's store is of no use. */
+	}
 	bool has_standby = state->number != 0 && options.backup.only == NULL &&
-			   options.backup.number == 0 && !options.backup.undo_erasures &&
-			   !options.cluster.accept_loss;
+			   !options.backup.undo_erasures && !options.cluster.accept_loss;
 	const enum tr_exit code =
 		has_standby ? restore_attempt(&options, state->backup, source, &has_standby)
 			    : TR_DONE;
@@ -348,6 +386,9 @@ static enum tr_exit restore_from_standby(
 	} else if (code == TR_DONE) {
 		code = restore_from_locked(*options, &source);
 	}
+	if (code != TR_DONE && source.has_sealed) {
+		tr_terminal_error("%s" TR_STANDBY_SEALED, source.state.backup);
+	}
 	(void)close(source.locks);
 	return code;
 }
@@ -373,7 +414,8 @@ enum tr_exit tr_restore(const struct tr_options *options)
 		options->work.health != NULL) {
 		return TR_FAIL(TR_USAGE, "--delay, --interval and --health need --follow");
 	}
-	return tr_standby_exists(path) ? restore_from_standby(options, path, false)
-				       : restore_attempt(options, path, &(struct restore_source){0},
-						 &(bool){false});
+	struct tr_options plain = *options;
+	return tr_standby_exists(path)
+		       ? restore_from_standby(options, path, false)
+		       : restore_attempt(&plain, path, &(struct restore_source){0}, &(bool){false});
 }

@@ -33,6 +33,24 @@ rt_err tr_stored_decode(struct tr_stored *stored, struct rt_errinfo *info)
 				 stored->shard, stored->offset);
 }
 
+rt_err tr_stored_compare(struct ps_store *store, struct tr_stored stored, struct rt_errinfo *info)
+{
+	struct tr_stored own = stored;
+	RT_TRY(tr_stored_decode(&stored, info));
+	RT_TRY(ps_store_get(store, own.shard, own.offset, &own.bytes, info));
+	const rt_err err = tr_stored_decode(&own, info);
+	rt_bytes_free(own.bytes);
+	RT_TRY(err);
+	const bool is_swept = own.record.needs_sweep != 0 || stored.record.needs_sweep != 0;
+	return is_swept || (own.record.term == stored.record.term &&
+				   own.record.time_ms == stored.record.time_ms)
+		       ? RT_OK
+		       : rt_errinfo_set(info, RT_E_EXISTS,
+				 "the backup does not continue the standby: they differ at "
+				 "%u:%" PRIu64 "; restore it into a new directory",
+				 own.shard, own.offset);
+}
+
 static rt_err point_check_mark(
 	struct tr_point *point, const struct tr_stored *stored, struct rt_errinfo *info)
 {

@@ -55,4 +55,9 @@ RT_NODISCARD rt_err tr_stored_decode(struct tr_stored *stored, struct rt_errinfo
 RT_NODISCARD rt_err tr_point_includes(
 	struct tr_point *point, const struct tr_stored *stored, bool *out, struct rt_errinfo *info);
 
+/* Returns RT_E_EXISTS if a standby's store has another record at the place of this one from the backup. That
+ * reveals another history even if the standby's last file has been merged or has expired. */
+RT_NODISCARD rt_err tr_stored_compare(
+	struct ps_store *store, struct tr_stored stored, struct rt_errinfo *info);
+
 #endif

@@ -6,6 +6,7 @@
 
 #include "cmd/troupe/backup/open_locks.h"
 #include "cmd/troupe/terminal.h"
+#include "persistence/repair/scrub.h"
 #include "persistence/sweep/sweep.h"
 #include "runtime/base/assert.h"
 #include "sharding/replica/restart_mark.h"
@@ -128,6 +129,34 @@ static rt_err restoring_read_own(
 	return ps_backup_read(backup, backup->log_count - 1, 1, visit, visit_arg, info);
 }
 
+struct restoring_overlap {
+	struct tr_restoring *restoring;
+	uint32_t shard;
+};
+
+static bool restoring_compare(void *arg, uint64_t offset, struct rt_bytes bytes)
+{
+	const struct restoring_overlap *overlap = arg;
+	struct tr_restoring *restoring = overlap->restoring;
+	restoring->err = tr_stored_compare(restoring->store,
+		(struct tr_stored){.shard = overlap->shard, .offset = offset, .bytes = bytes},
+		restoring->info);
+	return false;
+}
+
+/* Nothing has read the standby's older files, and they become the new cluster's only copy. */
+static rt_err restoring_scrub(struct tr_restoring *restoring)
+{
+	size_t count;
+	struct ps_scrub_file *files = ps_scrub_list(restoring->store, &count);
+	rt_err err = RT_OK;
+	for (size_t i = 0; err == RT_OK && i < count; i++) {
+		err = ps_scrub_read(restoring->store, &files[i], NULL, restoring->info);
+	}
+	free(files);
+	return err;
+}
+
 static rt_err restoring_adopt_shard(struct tr_restoring *restoring, uint32_t shard)
 {
 	const uint64_t least = restoring->cut.point->least[shard];
@@ -140,6 +169,10 @@ static rt_err restoring_adopt_shard(struct tr_restoring *restoring, uint32_t sha
 	if (last.offset == 0) {
 		return RT_OK;
 	}
+	/* A block that the standby has already need not be readable. */
+	(void)!ps_backup_read(restoring->cut.backup, shard, last.offset, restoring_compare,
+		&(struct restoring_overlap){restoring, shard}, &(struct rt_errinfo){0});
+	RT_TRY(restoring->err);
 	RT_TRY(ps_store_get(restoring->store, shard, last.offset, &last.bytes, restoring->info));
 	const rt_err err = tr_stored_decode(&last, restoring->info);
 	restoring->terms[shard] = last.record.term;
@@ -163,6 +196,7 @@ static rt_err restoring_adopt(struct tr_restoring *restoring)
 	for (uint32_t shard = 0; shard + 1 < cut->backup->log_count; shard++) {
 		RT_TRY(restoring_adopt_shard(restoring, shard));
 	}
+	RT_TRY(restoring_scrub(restoring));
 	return tr_erasures_note_stored(restoring->erasures, restoring->store, restoring->info);
 }
 

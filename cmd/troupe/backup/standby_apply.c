@@ -56,7 +56,7 @@ static rt_err applying_add(
 struct applying_pass {
 	struct tr_applying *applying;
 	uint32_t log;
-	uint64_t upto;
+	uint64_t stored, upto; /* the end of the store's log, and the last record to add */
 	rt_err err;
 	struct rt_errinfo *info;
 };
@@ -71,6 +71,8 @@ static bool applying_visit(void *arg, uint64_t offset, struct rt_bytes bytes)
 	} else if (pass->log + 1 == applying->backup->log_count) {
 		/* A promotion rewrites the meta log, so it is only checked here. */
 		pass->err = tr_stored_decode(&stored, pass->info);
+	} else if (offset == pass->stored) {
+		pass->err = tr_stored_compare(applying->standby.store, stored, pass->info);
 	} else if (offset <= pass->upto) {
 		pass->err = applying_add(applying, &stored, pass->info);
 	} else {
@@ -98,11 +100,11 @@ static rt_err applying_read(struct tr_applying *applying, struct rt_errinfo *inf
 	}
 	applying_drop_waiting(applying);
 	for (uint32_t log = 0; log < applying->backup->log_count; log++) {
+		const uint64_t stored = ps_store_last_offset(applying->standby.store, log);
 		struct applying_pass pass = {
-			applying, log, part->ends[log].first_asked, RT_OK, info};
-		const rt_err err = ps_backup_read(applying->backup, log,
-			ps_bulk_load_last(applying->standby.load, log) + 1, applying_visit, &pass,
-			info);
+			applying, log, stored, part->ends[log].first_asked, RT_OK, info};
+		const rt_err err = ps_backup_read(applying->backup, log, stored > 0 ? stored : 1,
+			applying_visit, &pass, info);
 		RT_TRY(err != RT_OK ? err : pass.err);
 	}
 	return RT_OK;
@@ -224,8 +226,9 @@ rt_err tr_applying_step(struct tr_applying *applying, struct rt_errinfo *info)
 		state->time_ms = part->time_ms;
 	} else if (err == RT_E_NOTFOUND || err == RT_E_CORRUPT) {
 		return applying_pass_file(applying, err, info);
-	} else if (err == RT_E_AGAIN && applying->backup->sealed_by != 0 &&
-		   applying->backup->sealed_by != state->id) {
+	} else if (err == RT_E_AGAIN && applying->backup->sealed_by == state->id) {
+		return rt_errinfo_set(info, RT_E_FENCED, "%s" TR_STANDBY_SEALED, state->backup);
+	} else if (err == RT_E_AGAIN && applying->backup->sealed_by != 0) {
 		return rt_errinfo_set(info, RT_E_EXISTS,
 			"%s has ended, because another standby was promoted; follow the new "
 			"cluster's backup in a new directory",

@@ -52,4 +52,8 @@ bool tr_standby_is_locked(int fd, enum tr_standby_lock lock); /* by another proc
 RT_NODISCARD rt_err tr_standby_take_store(int fd, struct rt_errinfo *info);
 void tr_standby_leave_store(int fd);
 
+#define TR_STANDBY_SEALED                                                                   \
+	" is sealed by an unfinished promotion, so nothing is backed up to it. Repeat the " \
+	"promotion, or delete the backup's last file"
+
 #endif

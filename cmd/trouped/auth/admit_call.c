@@ -407,6 +407,16 @@ static void admit_describe(
 	ac_call_payload_take(call, (uint8_t *)text.data, text.size);
 }
 
+static void admit_name_sender(
+	struct td_auth *auth, const struct td_principal *principal, struct ac_call *call)
+{
+	admit_mark_sender(principal, call);
+	if (call->in.kind == TROUPE__KIND__KIND_COMMAND && auth != NULL &&
+		td_auth_issuers(auth) != NULL) {
+		td_subject_stamp(principal, call);
+	}
+}
+
 struct ac_call *td_auth_admit(
 	struct td_auth *auth, const struct td_caller *caller, struct ac_call *call)
 {
@@ -434,17 +444,14 @@ struct ac_call *td_auth_admit(
 		   call->operation == AC_OP_CLUSTER_LOGINS) {
 		admit_describe(auth, caller, call);
 	} else if (principal == NULL || in->kind == TROUPE__KIND__KIND_PING) {
-		admit_mark_sender(principal, call);
+		admit_name_sender(auth, principal, call);
 		if (auth != NULL && ac_call_has(call, AC_OP_IS_REMOVAL)) {
 			return wrapper_removal(auth, caller, call);
 		}
 		call->auth.has_operation = true;
 		return call;
 	} else if (admit_enter(principal, call)) {
-		admit_mark_sender(principal, call);
-		if (in->kind == TROUPE__KIND__KIND_COMMAND && td_auth_issuers(auth) != NULL) {
-			td_subject_stamp(principal, call);
-		}
+		admit_name_sender(auth, principal, call);
 		struct ac_call *denying = call->operation == AC_OP_RUNS_SEND
 						  ? admit_deny_commands(caller, call)
 						  : NULL;

@@ -328,6 +328,13 @@ void td_audit_operation(
 	struct td_auth *auth, const struct td_caller *caller, const struct ac_call *call)
 {
 	char from[64], what[TD_WHAT_TEXT], detail[DETAIL_TEXT], outcome[OUTCOME_TEXT];
+	/* An end user who cancels a run of their own is no administrator. Such entries would have no
+	 * budget, and no erasure would reach them. */
+	if (call->operation == AC_OP_RUNS_CANCEL && td_caller_subject(caller) != NULL &&
+		!td_principal_has(caller->principal->some, AC_MAY_PROCESS)) {
+		td_auth_audit_denied_call(auth, caller, &call->in, &call->out);
+		return;
+	}
 	if (call->out.repeated && call->out.code == TROUPE__CODE__CODE_OK) {
 		(void)snprintf(outcome, sizeof(outcome), "ok: a repeat");
 	} else if (call->out.code == TROUPE__CODE__CODE_OK &&

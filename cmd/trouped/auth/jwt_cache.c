@@ -15,7 +15,7 @@
 #include "runtime/base/text.h"
 
 #define IDLE_MS         60000u
-#define IDLE_MAX        32768u /* with more principals than this, idle ones are freed at once */
+#define IDLE_MAX        32768u /* only the newest so many idle JWTs are kept */
 #define NAME_HASH_BYTES 8u
 #define RETRY_MS        1000u
 
@@ -138,6 +138,7 @@ void td_jwts_tick(struct td_auth *auth, uint64_t now_ms)
 {
 	const uint64_t wall_ms = rt_clock_wall_ms();
 	struct td_principal *principal;
+	size_t kept = 0;
 	for (struct td_principal **at = &auth->jwts.newest; (principal = *at) != NULL;) {
 		const struct td_jwt *jwt = principal->jwt;
 		td_principal_expire(principal, wall_ms);
@@ -145,8 +146,7 @@ void td_jwts_tick(struct td_auth *auth, uint64_t now_ms)
 			principal->validity = TD_REVOKED;
 		}
 		if ((jwt != NULL && principal->validity == TD_VALID &&
-			    now_ms < jwt->used_ms + IDLE_MS &&
-			    auth->jwts.by_key.count <= IDLE_MAX) ||
+			    now_ms < jwt->used_ms + IDLE_MS && kept++ < IDLE_MAX) ||
 			jwts_is_held(principal)) {
 			at = &principal->older;
 			continue;
@@ -210,9 +210,11 @@ static enum td_auth_result jwts_verify(struct td_auth *auth, struct td_auth_stat
 	if (result == TD_JWT_VALID || (result == TD_JWT_FOREIGN && !auth->options.required)) {
 		return TD_AUTH_OK;
 	}
-	if (!waited && (result == TD_JWT_UNVERIFIED || result == TD_JWT_UNAVAILABLE)) {
+	if (result == TD_JWT_UNVERIFIED || result == TD_JWT_UNAVAILABLE) {
 		auth_state->awaited = grant.issuer;
-		return TD_AUTH_PENDING;
+		if (!waited) {
+			return TD_AUTH_PENDING;
+		}
 	}
 	*refusal = (struct pr_answer){.error = rt_bytes_str(why),
 		.retry_after_ms = result == TD_JWT_UNAVAILABLE ? RETRY_MS : 0,

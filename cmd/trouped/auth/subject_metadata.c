@@ -32,7 +32,7 @@ void td_subject_stamp(const struct td_principal *principal, struct ac_call *call
 	if (ac_positional_is_process_command(in)) {
 		return;
 	}
-	const bool names = principal->jwt != NULL &&
+	const bool names = principal != NULL && principal->jwt != NULL &&
 			   (call->operation == AC_OP_TOGETHER || !ac_type_is_internal(in->type));
 	const struct rt_bytes own = names ? principal->jwt->metadata : (struct rt_bytes){0};
 	if (in->metadata.size == 0) {

@@ -114,6 +114,14 @@ static char *http_auth_other_cookies(struct td_request *request, const char *res
 	return size == 0 ? NULL : others + 2;
 }
 
+static bool http_auth_has_token(const struct td_http_identity *identity, const char *value)
+{
+	return pr_token_find(value, PR_TOKEN_DIGITS) != NULL ||
+	       (td_caller_subject(&identity->caller) != NULL &&
+		       memmem(value, strlen(value), identity->token.data, identity->token.size) !=
+			       NULL);
+}
+
 /* If the header occurs several times with different values, they are joined (RFC 9110, 5.3). Values
  * that contain a token are left out. */
 const char *td_http_auth_redacted_header(struct td_request *request, const char *name)
@@ -125,7 +133,7 @@ const char *td_http_auth_redacted_header(struct td_request *request, const char 
 		if (value != NULL && cookie && strstr(value, COOKIE) != NULL) {
 			value = http_auth_other_cookies(request, value);
 		}
-		if (value != NULL && pr_token_find(value, PR_TOKEN_DIGITS) == NULL) {
+		if (value != NULL && !http_auth_has_token(&request->identity, value)) {
 			*end = RT_MUST(rt_arena_alloc(&request->arena, sizeof(**end)));
 			**end = (struct td_field){.name = at->name, .value = value};
 			end = &(*end)->next;
@@ -217,6 +225,10 @@ static bool http_auth_check_token(struct td_request *request, struct pr_answer *
 		identity->awaits || server->awaiting >= TD_AWAITING_MAX || server->net.stopping;
 	enum td_auth_result found = td_auth_identify(server->options.auth, auth_state,
 		identity->token, waited, &identity->caller, out_refusal);
+	if (found == TD_AUTH_DENIED && !identity->awaits && auth_state->awaited != NULL) {
+		/* The JWT may have a new key, for which the request could not wait. */
+		out_refusal->code = TROUPE__CODE__CODE_UNAVAILABLE;
+	}
 	identity->awaits = found == TD_AUTH_PENDING;
 	if (identity->awaits) {
 		server->awaiting++;

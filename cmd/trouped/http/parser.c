@@ -266,6 +266,7 @@ static void parser_frame(struct reading *reading, size_t size)
 		header = header->next) {
 		if (strcasecmp(header->name, "x-position") == 0 ||
 			strcasecmp(header->name, "x-depends-on") == 0 ||
+			strcasecmp(header->name, "authorization") == 0 ||
 			strcasecmp(header->name, "last-event-id") == 0) {
 			size -= strlen(header->value);
 		}

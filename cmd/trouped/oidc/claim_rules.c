@@ -117,7 +117,7 @@ static size_t template_fill(
 	return results;
 }
 
-static rt_err template_check(const char *template, struct rt_errinfo *info)
+static rt_err rule_check_template(const char *template, struct rt_errinfo *info)
 {
 	for (const char *at = template; (at = strpbrk(at, "{}")) != NULL;) {
 		const size_t size = strcspn(at + 1, "{} \t");
@@ -139,7 +139,7 @@ static rt_err template_check(const char *template, struct rt_errinfo *info)
 rt_err td_claim_check_subject(const char *template, struct rt_errinfo *info)
 {
 	char sample[AC_PERMISSION_TEXT];
-	RT_TRY(template_check(template, info));
+	RT_TRY(rule_check_template(template, info));
 	(void)template_fill(template, NULL, 0, sample);
 	return strchr(template, '{') != NULL && sample[strspn(sample, PLAIN ":")] == '\0'
 		       ? RT_OK
@@ -208,7 +208,7 @@ rt_err td_claim_rule_parse(const char *text, struct td_claim_rule *out, struct r
 			break;
 		}
 	}
-	RT_TRY(template_check(out->permission, info));
+	RT_TRY(rule_check_template(out->permission, info));
 	(void)template_fill(out->permission, NULL, 0, sample);
 	RT_TRY(ac_permission_normalize(sample, canonical, info));
 	return rule_has_claims_in_id_only(out->permission, canonical)

@@ -54,22 +54,22 @@ securityContext:
 {readOnlyRootFilesystem: true, allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
 {{- end }}
 
-{{/* Ten minutes to start. Then "live" is for restarts, and "ready" for traffic. Takes the scheme. */}}
+{{/* After the start, "live" is for restarts, and "ready" for traffic. Takes (list $ SCHEME). */}}
 {{- define "troupe.probes" -}}
 startupProbe:
-  httpGet: {path: /health/started, port: http, scheme: {{ . }}}
+  httpGet: {path: /health/started, port: http, scheme: {{ last . }}}
   periodSeconds: 2
   timeoutSeconds: 2
-  failureThreshold: 300
+  failureThreshold: {{ mul (first .).Values.waitMinutes 30 }}
   terminationGracePeriodSeconds: 30
 livenessProbe:
-  httpGet: {path: /health/live, port: http, scheme: {{ . }}}
+  httpGet: {path: /health/live, port: http, scheme: {{ last . }}}
   periodSeconds: 10
   timeoutSeconds: 5
   failureThreshold: 3
   terminationGracePeriodSeconds: 30
 readinessProbe:
-  httpGet: {path: /health/ready, port: http, scheme: {{ . }}}
+  httpGet: {path: /health/ready, port: http, scheme: {{ last . }}}
   periodSeconds: 5
   timeoutSeconds: 5
   failureThreshold: 2

@@ -6,6 +6,14 @@
 {{- fail "backup.url and standby.of must be s3://BUCKET/PREFIX" }}
 {{- end }}
 {{- if eq $standby $backup.url }}{{ fail "backup.url: a promoted standby needs a new prefix" }}{{ end }}
+{{- if and $standby (lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name) }}
+{{- fail "standby.of: this release runs a cluster, which a standby would replace" }}
+{{- end }}
+{{- range $i := empty $standby | ternary list (untilStep 1 (max .Values.replicas 3 | int) 1) }}
+{{- with lookup "v1" "PersistentVolumeClaim" $.Release.Namespace (printf "data-%s-%d" $.Release.Name $i) }}
+{{- fail (printf "standby.of: the claim %s has an earlier cluster, which would run beside the new one" .metadata.name) }}
+{{- end }}
+{{- end }}
 {{- $account := printf "%s-backup" .Release.Name }}
 {{- $name := empty $standby | ternary $account (printf "%s-standby" .Release.Name) }}
 {{- $claim := printf "data-%s-0" .Release.Name }}
@@ -42,10 +50,19 @@ spec:
         - name: troupe
           image: {{ include "troupe.image" . | quote }}
           {{- if $standby }}
-          # The container outlives the promotion, which runs in it.
-          command: [tini, -g, --, sh, -c, '[ -d /data/db ] || troupe "$@" || exit; exec sleep 100000000', sh]
+          # The container outlives the promotion, which runs in it. No node starts beside /data/standby.
+          command:
+            - tini
+            - -g
+            - --
+            - sh
+            - -c
+            - >-
+              [ -d /data/db ] || { mkdir -p /data/standby && troupe "$@"; } || exit;
+              echo "The volume has a node's data: clear standby.of."; exec sleep 100000000
+            - sh
           ports: [{name: http, containerPort: 7480}]
-          {{- include "troupe.probes" "HTTP" | nindent 10 }}
+          {{- include "troupe.probes" (list $ "HTTP") | nindent 10 }}
           resources: {{ toJson .Values.resources }}
           args:
             - restore

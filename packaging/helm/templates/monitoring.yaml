@@ -41,6 +41,13 @@ spec:
           labels: {severity: warning}
           annotations: {summary: "The standby {{ $job }} does not follow its backup.", runbook: docs/standby.md}
     {{- else }}
+    - name: troupe-scraping
+      rules:
+        - alert: TroupeNotScraped
+          expr: {{ printf "absent(up{%s})" $own | quote }}
+          for: 10m
+          labels: {severity: critical}
+          annotations: {summary: "Prometheus scrapes no node of {{ $job }}.", runbook: docs/kubernetes.md}
     # An autoscaler adds up the series of a metric, but each node reports the same workers.
     - name: troupe-autoscaling
       rules:

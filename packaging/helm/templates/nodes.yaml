@@ -47,7 +47,7 @@ spec:
     spec:
       {{- include "troupe.pod" (list . .Values) | nindent 6 }}
       # The wait of the preStop hook, and a minute to hand the shards over.
-      terminationGracePeriodSeconds: 660
+      terminationGracePeriodSeconds: {{ add .Values.waitMinutes 1 | mul 60 }}
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
@@ -83,9 +83,9 @@ spec:
           # A node goes on serving until the others have caught up and can do without it.
           lifecycle:
             preStop:
-              exec: {command: [sh, -c, 'troupe cluster can-stop "$POD" --data /data --wait 10m']}
+              exec: {command: [sh, -c, 'troupe cluster can-stop "$POD" --data /data --wait {{ .Values.waitMinutes }}m']}
           {{- end }}
-          {{- include "troupe.probes" "HTTPS" | nindent 10 }}
+          {{- include "troupe.probes" (list $ "HTTPS") | nindent 10 }}
           resources: {{ toJson .Values.resources }}
           securityContext: {{ include "troupe.confined" . }}
           volumeMounts:

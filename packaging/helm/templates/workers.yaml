@@ -47,7 +47,7 @@ spec:
             {{- include "troupe.items" $worker.env | indent 12 }}
           envFrom: {{ toJson $worker.envFrom }}
           ports: [{name: http, containerPort: 7480}]
-          {{- include "troupe.probes" "HTTP" | nindent 10 }}
+          {{- include "troupe.probes" (list $ "HTTP") | nindent 10 }}
           resources: {{ toJson $worker.resources }}
           securityContext: {{ include "troupe.confined" $ }}
           volumeMounts:
