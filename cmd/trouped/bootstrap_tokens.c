@@ -19,7 +19,7 @@
 static const char *const bootstrap_tokens[][2] = {
 	{"invitation", "\"nodes\":64,\"lasts_ms\":631152000000"},
 	{"admin", "\"rights\":[\"admin\"]"},
-	{"worker", "\"rights\":[\"write\",\"work *\",\"projection *\",\"process *\"]"},
+	{"worker", "\"rights\":[\"write\",\"status\",\"work *\",\"projection *\",\"process *\"]"},
 	{"backup", "\"rights\":[\"backup\"]"},
 	{"metrics", "\"rights\":[\"status\"]"},
 };
@@ -123,4 +123,5 @@ void td_bootstrap_add_tokens(const struct td_daemon *server)
 	}
 	explicit_bzero(token, sizeof(token));
 	troupe_client_close(client);
+	td_auth_end_bootstrap(server->auth);
 }

@@ -191,6 +191,7 @@ static rt_err open_auth(struct td_daemon *server, struct rt_errinfo *info)
 							: config->rpc.items[0],
 		.registry = server->registry,
 		.issuers = server->issuers,
+		.bootstraps = config->security.bootstrap != NULL,
 		.client = client_of(server)};
 	return td_auth_open(&options, &server->auth, info);
 }

@@ -177,7 +177,7 @@ int main(int argc, char **argv)
 	td_shutdown_remember_start(argv);
 	rt_err err = td_config_read(argc, (const char *const *)argv, &server.config, &info);
 	td_security_hide_secrets(&server.config, argc, argv);
-	if (err == RT_OK && server.config.security.issuers != NULL && !server.config.print_config) {
+	if (err == RT_OK && server.config.security.issuers != NULL) {
 		err = td_issuers_load(server.config.security.issuers, &server.issuers, &info);
 	}
 	if (err == RT_OK && server.config.security.bootstrap != NULL &&

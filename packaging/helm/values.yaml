@@ -2,7 +2,7 @@
 image:
   repository: registry.example.com/troupe
   tag: ""  # default: the chart's version
-  pullSecrets: []
+  pullSecrets: []  # such as [{name: registry}]
 replicas: 3
 # How long a pod may take to start, and how long a node that is to stop waits for the others to catch up.
 waitMinutes: 10
@@ -25,6 +25,11 @@ storage:
 zones: preferred
 nodeSelector: {}
 tolerations: []
+runAsUser: 7470
+# These apply to the nodes only.
+affinity: {}
+priorityClassName: ""
+podLabels: {}
 podAnnotations: {}
 env: []
 volumes: []

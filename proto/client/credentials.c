@@ -35,7 +35,7 @@ static struct rt_bytes credentials_narrow(struct rt_bytes file)
 	return rt_bytes_of(text, size);
 }
 
-static rt_err credentials_load(struct rt_bytes given, const char *source, size_t most,
+rt_err pr_credentials_load(struct rt_bytes given, const char *source, size_t most,
 	struct rt_bytes *out, struct rt_errinfo *info)
 {
 	char path[PR_PATH_MAX];
@@ -89,7 +89,7 @@ rt_err pr_credentials_token_file(
 	const char *path, const char *source, char out[PR_SHOWN_TOKEN_MAX], struct rt_errinfo *info)
 {
 	struct rt_bytes file = {0};
-	RT_TRY(credentials_load(
+	RT_TRY(pr_credentials_load(
 		rt_text_unquote(rt_bytes_str(path)), source, TOKEN_FILE_MAX, &file, info));
 	struct rt_bytes text = rt_text_trim(rt_text_strip_bom(file));
 	rt_err err = text.size > 0 ? credentials_clean(text, source, out, info)
@@ -214,7 +214,7 @@ rt_err pr_trust_init(
 	if (err != RT_E_NOTFOUND) {
 		return err;
 	}
-	RT_TRY(credentials_load(text, trust->source, PEM_FILE_MAX, &file, info));
+	RT_TRY(pr_credentials_load(text, trust->source, PEM_FILE_MAX, &file, info));
 	trust_note_file(&trust->file, text, file);
 	err = trust_take(trust, rt_text_trim(rt_text_strip_bom(file)), info);
 	rt_bytes_free(file);

@@ -28,6 +28,10 @@ RT_NODISCARD rt_err pr_credentials_token_file(const char *path, const char *sour
 
 #define PR_PATH_MAX 4096u
 
+/* Reads the file `given`, of at most `most` bytes, which may be in UTF-16. The caller frees *out. */
+RT_NODISCARD rt_err pr_credentials_load(struct rt_bytes given, const char *source, size_t most,
+	struct rt_bytes *out, struct rt_errinfo *info);
+
 /* A token that follows its file. Kubernetes and other platforms replace a JWT there before it
  * expires. One thread at a time may use it. */
 struct pr_token_source {

@@ -15,8 +15,7 @@
 #include "sharding/cluster/cluster.h"
 #include "sharding/cluster/version.h"
 
-#define TRY_MS         10000u /* timeout of one attempt */
-#define REJECTIONS_MAX 200u   /* at least ten seconds */
+#define TRY_MS 10000u /* timeout of one attempt */
 
 struct sh_joining {
 	struct sh_node_keys keys;
@@ -27,7 +26,6 @@ struct sh_joining {
 
 	uv_mutex_t lock; /* protects the fields below */
 	bool asking;
-	uint32_t rejections;
 	rt_err err;
 	Troupe__Cluster__Joined *joined;
 	char *authority;
@@ -72,10 +70,6 @@ static rt_err read_refusal(struct sh_joining *joining, const struct troupe_answe
 	bool shut = answer->code == TROUPE_UNAUTHENTICATED || answer->code == TROUPE_FORBIDDEN;
 	bool refused =
 		answer->code == TROUPE_REFUSED && strcmp(answer->error, SH_CLUSTER_UNFOUNDED) != 0;
-	/* The first node adds the invitation only after it has founded the cluster. */
-	if (shut && joining->keys.bootstraps && joining->rejections++ < REJECTIONS_MAX) {
-		return rt_errinfo_set(info, RT_E_UNAVAILABLE, "%s", answer->error);
-	}
 	if (invited && (shut || refused)) {
 		return rt_errinfo_set(info, RT_E_INVAL,
 			"the cluster rejected the invitation: %s. `troupe cluster invite` prints a "

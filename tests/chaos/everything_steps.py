@@ -282,9 +282,11 @@ class Steps(World):
     def follow(self):
         """Begins a continuous backup to a bucket and a standby, or kills them and starts them again."""
         if self.follower:
-            self.follower.last()  # It must have outlived all steps since its start.
-            self.follower.kill()
-            self.follower.wait()
+            self.follower.last()  # Both must have outlived all steps since their start.
+            self.standby.status()
+            for process in self.follower, self.standby:
+                process.kill()
+                process.wait()
             self.wait("the bucket has served the killed backup", lambda: not self.s3.connections)
         else:
             self.s3 = self.enterContext(S3(in_memory=True))
@@ -293,10 +295,6 @@ class Steps(World):
         self.follower = self.enterContext(Follower(self.backups, "--keep", "3000d", "--interval", "100ms", "--timeout",
                                                    str(self.patience), env={**os.environ, "TROUPE_URL": self.url}))
         self.wait("the continuous backup has caught up", self.follower.last)
-        if self.standby:
-            self.standby.status()  # It too must have outlived those steps.
-            self.standby.kill()
-            self.standby.wait()
         self.standby = self.enterContext(Standby(self.backups, f"{self.nodes[0].data}-{self.s3.bucket}", "--interval",
                                                  "100ms"))
 

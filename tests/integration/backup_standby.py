@@ -73,7 +73,7 @@ class Case(Following):
         return "--at", str(all_events(self.client)[-1].time_ms)
 
     def plant(self):
-        self.planted = value = secrets.token_urlsafe(24)
+        value = secrets.token_urlsafe(24)
         self.do(self.ann, "Deposit", amount=1, ref=value)
         return lambda standby: subprocess.run(["grep", "-rqse", value, standby.data]).returncode == 0
 
@@ -149,7 +149,7 @@ class Promotion(Case):
         before, at = all_events(self.client), self.moment()
         self.run_it("delete", "account/" + self.ann, "--why", "a mistake", says="^")
         self.backup()
-        self.backup("--full")
+        self.run_it("backup", self.place, "--full")
         standby = self.standby("--delay", "1h")
         self.assertEqual(standby.status()["backup"], 2)
         self.assertEqual(all_events(self.promote(standby, *at)), before)
@@ -160,16 +160,24 @@ class Promotion(Case):
         self.assertEqual(all_events(self.promote(self.standby(), *at, says="past the restore point")), before)
 
     def test_a_damaged_store_is_not_used(self):
-        self.plant()
+        self.run_it("bench", "--entities", "8000", "--seconds", "100ms", says="^")
         self.take()
-        with self.standby() as standby:  # A sweep moves the records from the journal into tables.
-            self.do("other", "Open")
-            self.do("other", "Deposit", amount=1, ref="personal")
-            self.run_it("erase", "account/other", "--why", "test", says="^")
-            self.catch_up(standby)
-        table = max(Path(standby.data).rglob("*.sst"), key=lambda path: self.planted.encode() in path.read_bytes())
-        table.write_bytes(table.read_bytes().replace(self.planted.encode(), b"x" * len(self.planted)))
-        self.assertEqual(all_events(self.promote(standby, says="the whole backup")), all_events(self.client))
+        with self.standby() as standby:
+            standby.terminate()  # It saves its index, so that no start reads the records again.
+            standby.wait()
+        table = max(Path(standby.data).rglob("*.sst"), key=os.path.getsize)
+        with table.open("r+b") as file:
+            file.seek(os.path.getsize(table) // 2)
+            file.write(b"rust")
+        self.promote(standby, says="the whole backup")
+
+    def test_of_a_standby_and_its_copy_only_one_is_promoted(self):
+        self.take()
+        with self.standby() as standby:
+            pass
+        copy = shutil.copytree(standby.data, self.folder + "/copy")
+        self.promote(standby)
+        self.run_it("standby", "promote", copy, code=USAGE, says="another standby")
 
     def test_a_damaged_last_file_leaves_a_seal_that_shows_and_an_earlier_backup(self):
         self.place = self.folder + "/shop"

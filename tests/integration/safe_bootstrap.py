@@ -40,8 +40,8 @@ class Bootstrap(SafeCluster):
             node.wait_ready()
 
     def opens(self, node, name, id):
-        with wire.TroupeClient(node.host, node.port, token=(self.secrets / name).read_text().strip(),
-                               ca=str(self.secrets / "ca.crt")) as client:
+        with wire.RetryingClient(node.url, token=(self.secrets / name).read_text().strip(),
+                                 ca=str(self.secrets / "ca.crt")) as client:
             return client.command("account", id, "Open").code
 
     def test_the_first_node_with_an_empty_disk_waits_for_the_others(self):
@@ -66,7 +66,7 @@ class Bootstrap(SafeCluster):
         node.revoke(next(name for name in names if name.startswith("metrics-")))
         (self.secrets / "admin").write_text(new_token())
         node.restart()
-        self.until(lambda: self.opens(node, "admin", "a") in (wire.OK, wire.REFUSED))
+        self.assertEqual(self.opens(node, "admin", "a"), wire.OK)
         self.assertEqual(self.opens(node, "metrics", "b"), wire.UNAUTHENTICATED)
         node.terminate()
         self.new_ca()

@@ -165,6 +165,17 @@ class Validation(Case):
     def test_a_stream_ends_when_its_jwt_expires(self):
         self.start("allow = read")
         self.assertIn("expired", self.cli("feed --follow", self.sign(lasts=2), DENIED).err)
+        jwt = self.sign(lasts=5)
+        self.assertEqual([self.http(jwt, "/v1/feed?type=account&wait=20s").status for _ in range(2)], [503, 401])
+
+    def test_files_of_keys_and_of_a_bearer_and_a_jwt_with_only_a_client(self):
+        (self.home / "keys").write_text(json.dumps({"keys": self.issuer.keys}), "utf-8-sig")
+        (self.home / "bearer").write_text("opaque\r\n")
+        self.start(f"allow = read\nkeys = {self.home}/keys\nissuer = second\nurl = {self.issuer.url}\n"
+                   f"audience = app\nbearer-file = {self.home}/bearer\nallow = status")
+        self.assertEqual([self.may(self.sign(aud=aud, client_id="app")) for aud in ("troupe", None)],
+                         [["read"], ["status"]])
+        self.assert_refused(self.sign(aud="other", client_id="app"), "(aud)")
 
     def test_where_tokens_are_optional_a_foreign_jwt_is_ignored(self):
         self.web = self.enterContext(Web(self.enterContext(Node(args=self.options(RULES)))))
@@ -202,8 +213,9 @@ class Rules(Case):
                 ("allow = admin if a != b", "CLAIM = VALUE"), ("allow = admin if a = b or c = d", "CLAIM = VALUE"),
                 ("allow = admin if", "CLAIM = VALUE"), ("allow = admin when a = b", "takes no target"),
                 ("allow = admin if a = b*c", "one *"), ("subject = email", "braces"), ("alow = read", "no such"),
+                ("allow = admin if a = b,c", "plain quotes"), ("allow = admin if a = “b”", "plain quotes"),
                 ("keys = http://keys.invalid/", "https"), ("url = https://second.invalid", "twice")]:
-            result = run_trouped(*self.options(line), "--data", str(self.home / "data"))
+            result = run_trouped(*self.options(line), "--print-config")
             self.assertEqual(result.code, USAGE, line)
             self.assertIn(says, result.err.partition("issuers:4: ")[2], result.err)
 

@@ -97,6 +97,16 @@ class Helm(unittest.TestCase):
         self.call(f"helm install shop {CHART}")
         self.assertEqual(self.call(kept), before)
 
+    def test_values_work_or_name_their_mistake(self):
+        line = f"helm install shop {CHART} --dry-run=server -f -"
+        for values in {"settings": None, "podAnnotations": None}, {"settings": {"otlp": None}, "podLabels": {"a": "b"}}:
+            self.assertNotIn('"null"', self.call(line, values))
+        for values, says in [({"settings": {"log-level": False}}, "log-level"), ({"replicas": None}, "replicas"),
+                             ({"settings": {"memory": "512Mi"}}, "write 512M"), ({"runAsUser": 0}, "runAsUser"),
+                             ({"backup": {"url": "s3://b/p/"}, "standby": {"of": "s3://b/p"}}, "new prefix"),
+                             ({**VALUES, "workerDefaults": {"replicas": 12}}, "maxReplicas")]:
+            self.assertIn(says, self.call(line, values, ok=False))
+
     def test_a_service_account_gets_the_permissions_of_the_manual(self):
         self.call("kubectl create serviceaccount shop-worker-app -n default")
         (self.home / "bearer").write_text(self.call("kubectl create token default"))

@@ -106,10 +106,7 @@ class Chart(containers.Played):
         until("the nodes run", lambda: all(self.pods[name].said() for name in names[1:]))
         self.names_come_at_once = True
         self.publish()
-        self.are_ready(*names[1:])
-        if self.pods["shop-worker-app"].process.poll() is not None:  # It came before its token.
-            self.pod("shop-worker-app")
-        self.are_ready(names[0])
+        self.are_ready(*names)
         self.has_three(self.pods["shop-0"])
 
     def add(self):

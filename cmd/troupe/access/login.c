@@ -50,13 +50,13 @@ static rt_err login_post(const json_t *login, const char *endpoint, const char *
 static rt_err login_take_tokens(json_t *login, const json_t *tokens, struct rt_errinfo *info)
 {
 	const char *field = cmd_text_of(login, "field");
+	if (!cmd_text_is(tokens, "refresh_token", "")) {
+		(void)json_object_set(login, "refresh", json_object_get(tokens, "refresh_token"));
+	}
 	if (!pr_jwt_is_wellformed(rt_bytes_str(cmd_text_of(tokens, field)))) {
 		return rt_errinfo_set(info, RT_E_PROTO, "the provider's %.20s is not a JWT", field);
 	}
 	(void)json_object_set(login, "jwt", json_object_get(tokens, field));
-	if (!cmd_text_is(tokens, "refresh_token", "")) {
-		(void)json_object_set(login, "refresh", json_object_get(tokens, "refresh_token"));
-	}
 	return RT_OK;
 }
 
@@ -66,6 +66,7 @@ static rt_err login_await_user(json_t *login, const json_t *device, struct rt_er
 	const uint64_t given_s = cmd_count_of(device, "interval");
 	unsigned interval_s = given_s > 0 && given_s <= 60 ? (unsigned)given_s : INTERVAL_S;
 	const char *url = cmd_text_of(device, "verification_uri_complete");
+	url = url[0] != '\0' ? url : cmd_text_of(device, "verification_url"); /* Google's name */
 	tr_terminal_error("to log in, open %s and confirm the code %s",
 		url[0] != '\0' ? url : cmd_text_of(device, "verification_uri"),
 		cmd_text_of(device, "user_code"));
@@ -129,12 +130,15 @@ static void login_renew(const char *context, json_t *login)
 	struct rt_errinfo info = {0};
 	const double left_s = json_number_value(json_object_get(claims, "exp")) -
 			      (double)rt_clock_wall_ms() / 1000;
-	if (left_s < RENEW_S && !cmd_text_is(login, "refresh", "") &&
-		(login_post(login, "tokenUrl", "grant_type=refresh_token&refresh_token=",
-			 cmd_text_of(login, "refresh"), &tokens, &info) != RT_OK ||
-			login_take_tokens(login, tokens, &info) != RT_OK ||
-			login_save(context, login, &info) != RT_OK)) {
-		tr_terminal_error("cannot renew the login: %s", info.text);
+	if (left_s < RENEW_S && !cmd_text_is(login, "refresh", "")) {
+		rt_err err = login_post(login, "tokenUrl",
+			"grant_type=refresh_token&refresh_token=", cmd_text_of(login, "refresh"),
+			&tokens, &info);
+		err = err == RT_OK ? login_take_tokens(login, tokens, &info) : err;
+		/* Even a response without a JWT may have replaced the refresh token. */
+		if (login_save(context, login, &info) != RT_OK || err != RT_OK) {
+			tr_terminal_error("cannot renew the login: %s", info.text);
+		}
 	}
 	json_decref(claims);
 	json_decref(tokens);

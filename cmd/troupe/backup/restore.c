@@ -295,6 +295,7 @@ static void restore_choose_set(struct tr_options *options, const struct tr_stand
 static rt_err restore_seal(const struct tr_options *options, struct restore_source *source,
 	struct ps_backup **backup, struct tr_point *point, struct rt_errinfo *info)
 {
+	RT_TRY(tr_standby_identify(source->data, &source->state.id, info));
 	RT_TRY(ps_backup_seal(*backup, source->state.id, info));
 	source->has_sealed = true;
 	if (!ps_backup_has_files(*backup, ps_backup_last(*backup)->number + 1, UINT32_MAX)) {

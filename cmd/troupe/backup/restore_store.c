@@ -163,7 +163,7 @@ static rt_err restoring_adopt_shard(struct tr_restoring *restoring, uint32_t sha
 	struct tr_stored last = {
 		.shard = shard, .offset = ps_store_last_offset(restoring->store, shard)};
 	if (last.offset > least || ps_sweep_status_of(restoring->store, shard).needed > least) {
-		restoring->unfit = "the standby is past the restore point";
+		restoring->unfit = "the standby is past the restore point, or its set has expired";
 		return RT_E_AGAIN;
 	}
 	if (last.offset == 0) {

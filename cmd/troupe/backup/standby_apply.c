@@ -226,7 +226,8 @@ rt_err tr_applying_step(struct tr_applying *applying, struct rt_errinfo *info)
 		state->time_ms = part->time_ms;
 	} else if (err == RT_E_NOTFOUND || err == RT_E_CORRUPT) {
 		return applying_pass_file(applying, err, info);
-	} else if (err == RT_E_AGAIN && applying->backup->sealed_by == state->id) {
+	} else if (err == RT_E_AGAIN && state->id != 0 &&
+		   applying->backup->sealed_by == state->id) {
 		return rt_errinfo_set(info, RT_E_FENCED, "%s" TR_STANDBY_SEALED, state->backup);
 	} else if (err == RT_E_AGAIN && applying->backup->sealed_by != 0) {
 		return rt_errinfo_set(info, RT_E_EXISTS,

@@ -3,10 +3,14 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <uv.h>
 
 #include "cmd/text.h"
 #include "persistence/files.h"
+#include "runtime/base/assert.h"
 #include "runtime/base/file.h"
+
+#define ID_BITS 52u /* every reader of JSON can hold such a number */
 
 bool tr_standby_exists(const char *data)
 {
@@ -39,10 +43,11 @@ rt_err tr_standby_read(const char *data, struct tr_standby_state *out, struct rt
 	snprintf(out->error.text, sizeof(out->error.text), "%s", cmd_text_of(state, "error"));
 	json_decref(state);
 	free(path);
-	return out->id != 0 ? RT_OK
-			    : rt_errinfo_set(info, RT_E_CORRUPT,
-				      "cannot read %s/" PS_STANDBY_STATE ": %s", data,
-				      error.text[0] != '\0' ? error.text : "it has no id");
+	return out->backup[0] != '\0'
+		       ? RT_OK
+		       : rt_errinfo_set(info, RT_E_CORRUPT,
+				 "cannot read %s/" PS_STANDBY_STATE ": %s", data,
+				 error.text[0] != '\0' ? error.text : "it names no backup");
 }
 
 void tr_standby_print(const struct tr_standby_state *state, struct pr_buffer *out)
@@ -75,6 +80,18 @@ rt_err tr_standby_write(
 	pr_buffer_clear(&text);
 	free(dir);
 	return err;
+}
+
+rt_err tr_standby_identify(const char *data, uint64_t *out_id, struct rt_errinfo *info)
+{
+	struct tr_standby_state state = {0};
+	RT_TRY(tr_standby_read(data, &state, info));
+	while (state.id == 0) {
+		RT_ASSERT(uv_random(NULL, NULL, &state.id, sizeof(state.id), 0, NULL) == 0);
+		state.id >>= 64 - ID_BITS;
+	}
+	*out_id = state.id;
+	return tr_standby_write(data, &state, info);
 }
 
 rt_err tr_standby_check(const struct tr_standby_state *state, const struct ps_backup *backup,

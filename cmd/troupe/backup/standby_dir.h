@@ -52,6 +52,10 @@ bool tr_standby_is_locked(int fd, enum tr_standby_lock lock); /* by another proc
 RT_NODISCARD rt_err tr_standby_take_store(int fd, struct rt_errinfo *info);
 void tr_standby_leave_store(int fd);
 
+/* Returns the id for the seal. Only a promotion chooses it, so that copies of a standby differ. */
+RT_NODISCARD rt_err tr_standby_identify(
+	const char *data, uint64_t *out_id, struct rt_errinfo *info);
+
 #define TR_STANDBY_SEALED                                                                   \
 	" is sealed by an unfinished promotion, so nothing is backed up to it. Repeat the " \
 	"promotion, or delete the backup's last file"

@@ -19,7 +19,6 @@
 #define INTERVAL_MIN_MS 10u
 #define INTERVAL_MAX_MS 60000u
 #define WAKE_MS         10u
-#define ID_BITS         52u /* every reader of JSON can hold such a number */
 
 static atomic_bool standby_stops;
 static int standby_locks = -1;
@@ -104,10 +103,6 @@ static rt_err standby_set_up(
 		RT_TRY(tr_standby_read(data, state, info));
 		RT_TRY(tr_standby_check(state, applying->backup, info));
 	}
-	while (state->id == 0) {
-		RT_ASSERT(uv_random(NULL, NULL, &state->id, sizeof(state->id), 0, NULL) == 0);
-		state->id >>= 64 - ID_BITS;
-	}
 	memcpy(state->cluster, applying->backup->cluster, sizeof(state->cluster));
 	snprintf(state->backup, sizeof(state->backup), "%s", applying->backup->path);
 	standby_keep_path(options->backup.keys, state->keys);
@@ -165,6 +160,7 @@ static rt_err standby_run(
 				tr_terminal_error("the standby has been promoted");
 				return RT_OK;
 			}
+			RT_TRY(tr_standby_read(applying->data, &applying->state, info));
 		} else if (rt_clock_now_ms() < due_ms) {
 			uv_sleep(WAKE_MS);
 		} else {

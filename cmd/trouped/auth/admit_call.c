@@ -156,13 +156,24 @@ static bool admit_enter(struct td_principal *principal, struct ac_call *call)
 	return false;
 }
 
-/* Discards the result of a read if the token has expired or was revoked meanwhile. */
+/* The response to a read whose token has ended meanwhile. The caller may have a new JWT by now, so
+ * it is told to retry. With the old one, that retry is denied. */
+static struct pr_answer admit_interruption(const struct td_principal *principal)
+{
+	struct pr_answer answer = td_principal_denial(principal);
+	answer.code = principal->jwt != NULL ? TROUPE__CODE__CODE_UNAVAILABLE : answer.code;
+	return answer;
+}
+
+/* Discards the result of a read if the token has expired or was revoked meanwhile. A worker keeps
+ * the last poll of a JWT, because a lost one would end its session. */
 static void admit_withhold(const struct td_principal *principal, struct ac_call *call)
 {
 	if (atomic_load_explicit(&principal->validity, memory_order_relaxed) != TD_VALID &&
-		(ac_call_has(call, AC_OP_IS_READ) || call->in.kind == TROUPE__KIND__KIND_WORK)) {
+		(ac_call_has(call, AC_OP_IS_READ) ||
+			(call->in.kind == TROUPE__KIND__KIND_WORK && principal->jwt == NULL))) {
 		ac_call_clear(call);
-		call->out = td_principal_denial(principal);
+		call->out = admit_interruption(principal);
 	}
 }
 
@@ -234,7 +245,7 @@ void td_readers_end(struct td_auth *auth)
 	struct td_call_wrapper *wrapper, *next;
 	LIST_FOREACH_SAFE (wrapper, &auth->readers, place, next) {
 		if (wrapper->caller.principal->validity != TD_VALID) {
-			wrapper->outer->out = td_principal_denial(wrapper->caller.principal);
+			wrapper->outer->out = admit_interruption(wrapper->caller.principal);
 			ac_calls_add(&ended, wrapper->outer);
 			wrapper->outer = NULL;
 			LIST_REMOVE(wrapper, place);

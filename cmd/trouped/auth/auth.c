@@ -224,7 +224,14 @@ bool td_auth_ready(struct td_auth *auth)
 		return true;
 	}
 	uv_mutex_lock(&auth->thread.lock);
-	bool loaded = auth->tokens.loaded;
+	bool loaded = auth->tokens.loaded && !auth->options.bootstraps;
 	uv_mutex_unlock(&auth->thread.lock);
 	return loaded;
+}
+
+void td_auth_end_bootstrap(struct td_auth *auth)
+{
+	uv_mutex_lock(&auth->thread.lock);
+	auth->options.bootstraps = false;
+	uv_mutex_unlock(&auth->thread.lock);
 }

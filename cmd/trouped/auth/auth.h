@@ -28,6 +28,7 @@ struct ac_registry;
 
 struct td_auth_options {
 	bool required;    /* if false, a caller without a token may do everything */
+	bool bootstraps;  /* tokens are still to be added, until td_auth_end_bootstrap */
 	const char *node; /* this node's name in the audit log; copied */
 	/* Used to look up the names of process managers; may be NULL. */
 	const struct ac_registry *registry;
@@ -46,6 +47,7 @@ struct td_issuers *td_auth_issuers(const struct td_auth *auth);
 bool td_auth_required(const struct td_auth *auth);
 /* Returns false if tokens are required and this node has not yet loaded the cluster's tokens. */
 bool td_auth_ready(struct td_auth *auth);
+void td_auth_end_bootstrap(struct td_auth *auth);
 
 /* ---- authentication ---- */
 struct td_caller {

@@ -222,7 +222,8 @@ static enum td_auth_result authenticate_look_up(struct td_auth *auth,
 	memcpy(auth_state->token, token, PR_TOKEN_CHARS);
 	uv_mutex_lock(&auth->thread.lock);
 	struct td_principal *principal = td_principals_find(auth, hash);
-	bool sure = auth->tokens.sure && !auth->thread.stopping;
+	bool sure = auth->tokens.sure && !auth->thread.stopping && !auth->options.bootstraps;
+	waited = waited || auth->options.bootstraps;
 	auth_state->caller.principal = principal;
 	auth_state->version = principal == NULL && waited && sure ? auth->version : 0;
 	if (principal != NULL) {

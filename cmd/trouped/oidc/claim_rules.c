@@ -172,6 +172,13 @@ static rt_err rule_parse_conditions(
 		if (value.size == 0) {
 			break;
 		}
+		/* The two bytes begin the typographic quotes in UTF-8. */
+		if (strchr("\"'", value.data[-1]) == NULL &&
+			(memchr(value.data, ',', value.size) != NULL ||
+				rt_bytes_has_prefix(value, "\xe2\x80"))) {
+			return rt_errinfo_set(info, RT_E_INVAL,
+				"put this value in plain quotes; several values need a rule each");
+		}
 		const size_t is_suffix = value.data[0] == '*';
 		if (memchr(value.data + is_suffix, '*', value.size - 1) != NULL) {
 			return rt_errinfo_set(info, RT_E_INVAL,

@@ -30,6 +30,8 @@ static const char *jwt_curve(const json_t *header)
 static bool jwt_is_for(const json_t *claims, const struct td_issuer *issuer)
 {
 	const json_t *audience = json_object_get(claims, "aud");
+	/* Amazon Cognito's access tokens name only their client. */
+	audience = audience != NULL ? audience : json_object_get(claims, "client_id");
 	bool is = td_issuer_has_audience(issuer, json_string_value(audience));
 	for (size_t i = 0; !is && i < json_array_size(audience); i++) {
 		is = td_issuer_has_audience(issuer, json_string_value(json_array_get(audience, i)));

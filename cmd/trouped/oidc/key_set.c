@@ -17,6 +17,7 @@
 #define REFRESH_MS   300000u
 #define RETRY_MS     5000u
 #define GAP_MS       1000u /* the shortest time between fetches, which anybody can ask for */
+#define KEY_FILE_MAX (1u << 20)
 #define RSA_BITS_MIN 2048u /* RFC 7518, 3.3 */
 
 /* ---- fetching ---- */
@@ -49,13 +50,33 @@ static void key_set_add(struct td_key_set *set, json_t *fields)
 	}
 }
 
+static rt_err key_set_read(const char *path, json_t **out, struct rt_errinfo *info)
+{
+	struct rt_bytes file;
+	json_error_t error;
+	RT_TRY(pr_credentials_load(rt_bytes_str(path), "keys", KEY_FILE_MAX, &file, info));
+	const struct rt_bytes text = rt_text_strip_bom(file);
+	*out = json_loadb(rt_bytes_chars(text), text.size, 0, &error);
+	rt_bytes_free(file);
+	return *out != NULL ? RT_OK
+			    : rt_errinfo_set(
+				      info, RT_E_IO, "%.200s:%d: %s", path, error.line, error.text);
+}
+
 static rt_err key_set_get(
 	const struct td_issuer *issuer, const char *url, json_t **out, struct rt_errinfo *info)
 {
 	char bearer[PR_SHOWN_TOKEN_MAX];
 	struct cmd_provider_request request = {.url = url, .ca_file = issuer->ca};
 	if (issuer->bearer_file != NULL) {
-		RT_TRY(pr_credentials_token_file(issuer->bearer_file, "bearer-file", bearer, info));
+		struct rt_bytes file;
+		RT_TRY(pr_credentials_load(rt_bytes_str(issuer->bearer_file), "bearer-file",
+			sizeof(bearer) - 1, &file, info));
+		*rt_bytes_put(bearer, pr_token_bare(rt_text_strip_bom(file))) = '\0';
+		rt_bytes_free(file);
+		if (strpbrk(bearer, "\r\n") != NULL) {
+			return rt_errinfo_set(info, RT_E_INVAL, "bearer-file: expected one line");
+		}
 		request.bearer = bearer;
 	}
 	return cmd_provider_request(&request, out, info);
@@ -81,13 +102,12 @@ static rt_err key_set_discover(
 static rt_err key_set_fetch(
 	const struct td_issuer *issuer, struct td_key_set *set, struct rt_errinfo *info)
 {
-	json_error_t error;
 	if (issuer->keys == NULL) {
 		RT_TRY(key_set_discover(issuer, set, info));
 	} else if (strstr(issuer->keys, "://") != NULL) {
 		RT_TRY(key_set_get(issuer, issuer->keys, &set->document, info));
-	} else if ((set->document = json_load_file(issuer->keys, 0, &error)) == NULL) {
-		return rt_errinfo_set(info, RT_E_IO, "%.200s: %s", issuer->keys, error.text);
+	} else {
+		RT_TRY(key_set_read(issuer->keys, &set->document, info));
 	}
 	const json_t *keys = json_object_get(set->document, "keys");
 	if (!json_is_array(keys) || json_array_size(keys) > TD_KEYS_MAX) {

@@ -5,7 +5,9 @@
 {{- if not (hasPrefix "s3://" ($standby | default $backup.url)) }}
 {{- fail "backup.url and standby.of must be s3://BUCKET/PREFIX" }}
 {{- end }}
-{{- if eq $standby $backup.url }}{{ fail "backup.url: a promoted standby needs a new prefix" }}{{ end }}
+{{- if eq (clean ($standby | default "")) (clean ($backup.url | default "")) }}
+{{- fail "backup.url: a promoted standby needs a new prefix" }}
+{{- end }}
 {{- if and $standby (lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name) }}
 {{- fail "standby.of: this release runs a cluster, which a standby would replace" }}
 {{- end }}

@@ -41,11 +41,13 @@ spec:
   selector: {{ $selector }}
   template:
     metadata:
-      labels: {{- include "troupe.labels" (list . $name) | nindent 8 }}
+      labels: {{ merge (include "troupe.labels" (list . $name) | fromYaml) (.Values.podLabels | default dict) | toJson }}
       {{- $checksum := list .Values.settings .Values.issuers | toJson | sha256sum }}
-      annotations: {{ merge (dict "checksum/settings" $checksum) .Values.podAnnotations | toJson }}
+      annotations: {{ merge (dict "checksum/settings" $checksum) (.Values.podAnnotations | default dict) | toJson }}
     spec:
       {{- include "troupe.pod" (list . .Values) | nindent 6 }}
+      affinity: {{ toJson .Values.affinity }}
+      priorityClassName: {{ toJson .Values.priorityClassName }}
       # The wait of the preStop hook, and a minute to hand the shards over.
       terminationGracePeriodSeconds: {{ add .Values.waitMinutes 1 | mul 60 }}
       topologySpreadConstraints:

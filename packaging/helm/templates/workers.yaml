@@ -70,6 +70,9 @@ spec:
               {{- end }}
         {{- include "troupe.items" $worker.volumes | indent 8 }}
 {{- with $worker.autoscaling.types }}
+{{- if gt (int $worker.replicas) (int $worker.autoscaling.maxReplicas) }}
+{{- fail (printf "workers.%s has more replicas than autoscaling.maxReplicas" $key) }}
+{{- end }}
 {{- if not $.Values.monitoring.enabled }}
 {{- fail (printf "workers.%s.autoscaling needs monitoring.enabled, which records its metric" $key) }}
 {{- end }}
