@@ -249,7 +249,7 @@ class Subjects(Case):
         self.start("allow = write")
         self.carts()
         for sub in "ann", "bob", "ann", "bob":
-            answer = self.http(self.sign(sub, pad="x" * 5500), "/v1/cart/a/Sign", {}, Idempotency_Key="k", Pad="x" * 999)
+            answer = self.http(self.sign(sub, pad="x" * 5500), "/v1/cart/a/Sign", {}, Idempotency_Key="k", A="x" * 999)
             self.assertEqual(answer.status, 200)
         self.assertEqual(self.subjects("cart/a"), ["user/ann", "user/bob"])
 

@@ -59,7 +59,8 @@ class Installation:
         run("tar", "-xf", download("*-%s.tar.gz" % machine), "--strip-components=1", "-C", self.home)
         sysroot = os.path.join(ROOT, "build/sysroot", ARCHS[machine])
         # Debian 12's glibc, which is older than the one that the libraries were built for.
-        glibc = [path for pattern in ("lib*/ld-*", "lib/*/ld-*", "lib/*/lib[cm].so.6", "lib/*/libresolv.so.2")
+        glibc = [path for pattern in ("lib*/ld-*", "lib/*/ld-*", "lib/*/lib[cm].so.6", "lib/*/libresolv.so.2",
+                                      "lib/*/libpthread.so.0")
                  for path in glob.glob(pattern, root_dir=sysroot + "/root")]
         run("cp", "--parents", "--no-dereference", *glibc, root, cwd=sysroot + "/root")
         self.native = machine == platform.machine()

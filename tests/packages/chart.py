@@ -111,7 +111,7 @@ class Chart(containers.Played):
 
     def add(self):
         line = "troupe send todo/home Add '{\"text\": \"%s\"}' --timeout 60" % secrets.token_hex(4)
-        return json.loads(self.pods["shop-worker-app"].sh(line))["sequenceNr"]
+        return json.loads(self.pods["shop-worker-app"].sh(line))["seq"]
 
     @needs_helm
     def test_the_chart_forms_a_cluster_that_outlives_an_update_and_a_lost_volume(self):

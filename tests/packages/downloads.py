@@ -34,6 +34,7 @@ def unpacked_image() -> Image:
     tools = ["/usr/bin/" + name for name in ("env", "mount", "setpriv", "umount")]
     libraries = {"/usr" + path for path in re.findall(r"=> (?:/usr)?(/\S+)", run("ldd", *tools))}
     run("cp", "--parents", *tools, *libraries, directory + "/tools")
+    run("install", "-Dt", directory + "/tools/usr/local/bin", "/usr/bin/env")  # ahead of BusyBox's
     config = json.loads(run("skopeo", "inspect", "--config", "--raw", archive))["config"]
     return Image(Tree((directory + "/bundle/rootfs", directory + "/tools")), user=config["User"],
                  env=dict(pair.split("=") for pair in config["Env"]),

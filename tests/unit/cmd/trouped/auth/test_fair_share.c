@@ -12,8 +12,8 @@ static int set_up(void **state)
 	(void)state;
 	auth = calloc(1, sizeof(*auth));
 	auth->options.required = true;
-	ann = td_principal_new(auth, &token);
-	bob = td_principal_new(auth, &token);
+	ann = td_principal_new(auth, &token, &auth->tokens.newest);
+	bob = td_principal_new(auth, &token, &auth->tokens.newest);
 	return 0;
 }
 

@@ -12,8 +12,8 @@ static void assert_narrowed(
 	uint8_t more[TD_FEED_FILTER_BYTES + 1] = {0};
 	token.rights = rights;
 	token.n_rights = 2;
-	more[td_feed_filter_narrow(td_principal_new(auth, &token), rt_bytes_str(request), more)] =
-		0;
+	more[td_feed_filter_narrow(td_principal_new(auth, &token, &auth->tokens.newest),
+		rt_bytes_str(request), more)] = 0;
 	assert_string_equal((char *)more, expected);
 	td_principals_free(auth);
 	free(auth);

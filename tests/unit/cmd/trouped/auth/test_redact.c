@@ -29,8 +29,9 @@ static struct pr_buffer redacted(const char *given, const char *right)
 	token.rights = rights;
 	token.n_rights = 2;
 	pr_buffer_str(&text, given);
-	td_auth_redact_status(
-		&(struct td_caller){.principal = td_principal_new(auth, &token)}, &text);
+	td_auth_redact_status(&(struct td_caller){.principal = td_principal_new(
+							  auth, &token, &auth->tokens.newest)},
+		&text);
 	pr_buffer_add(&text, "", 1);
 	td_principals_free(auth);
 	free(auth);
