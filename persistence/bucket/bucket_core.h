@@ -62,9 +62,9 @@ void ps_credentials_done(struct ps_credentials *credentials);
 /* ---- request.c ---- */
 struct ps_request {
 	const char *method;
-	const char *name;  /* of the object, relative to the prefix; NULL for the bucket */
-	const char *query; /* encoded and sorted, with "=" after each name; may be NULL */
-	const char *header;
+	const char *name;   /* of the object, relative to the prefix; NULL for the bucket */
+	const char *query;  /* encoded and sorted, with "=" after each name; may be NULL */
+	const char *header; /* If-None-Match or Range, as a whole line; may be NULL */
 	struct rt_bytes body;
 	bool once;    /* do not retry */
 	bool patient; /* retry ten times as often, because a failure would waste a long upload */
@@ -82,6 +82,11 @@ RT_NODISCARD rt_err ps_request_send(struct ps_bucket *bucket, const char *url,
 const char *ps_request_header(const struct ps_bucket *bucket, const char *name);
 /* Percent-encodes all but the unreserved characters of RFC 3986 and those in `kept`. */
 char *ps_request_encode(const char *text, const char *kept);
+
+/* ---- signature.c ---- */
+/* Returns the request's headers, signed for the present time. The URL must be in canonical form. */
+struct curl_slist *ps_signature_headers(const char *url, const char *region,
+	const struct ps_request *request, const struct ps_credentials *credentials);
 
 /* ---- bucket.c ---- */
 /* Sends a request to the bucket with the current credentials. */

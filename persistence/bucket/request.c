@@ -1,10 +1,4 @@
-/*
- * request.c - sends one request with libcurl, classifies the response, and retries.
- *
- * libcurl computes the signature (AWS Signature Version 4). Its older versions sign the path and
- * the query as they are, so callers pass both in their canonical form.
- */
-#include <openssl/evp.h>
+/* request.c - sends one request with libcurl, classifies the response, and retries. */
 #include <stdio.h>
 #include <uv.h>
 
@@ -52,52 +46,9 @@ static size_t request_receive(const char *data, size_t size, size_t count, void 
 	return body->failed ? 0 : size * count;
 }
 
-static void request_add_header(struct curl_slist **headers, const char *start, const char *rest)
-{
-	char *line = rt_text_format("%s%s", start, rest);
-	*headers = RT_MUST(curl_slist_append(*headers, line));
-	free(line);
-}
-
 static bool request_is(const struct ps_request *request, const char *method)
 {
 	return strcmp(request->method, method) == 0;
-}
-
-/* Returns the headers of a signed request. The server checks the body against its SHA-256. A bucket
- * with Object Lock also demands the MD5, which OpenSSL does not offer in FIPS mode. */
-static struct curl_slist *request_sign(const struct ps_bucket *bucket,
-	const struct ps_request *request, const struct ps_credentials *credentials)
-{
-	struct curl_slist *headers = NULL;
-	uint8_t digest[EVP_MAX_MD_SIZE];
-	char text[2 * EVP_MAX_MD_SIZE + 1];
-	unsigned size = 0;
-	const char *body = rt_bytes_chars(request->body);
-	RT_ASSERT(EVP_Digest(body, request->body.size, digest, &size, EVP_sha256(), NULL) == 1);
-	*rt_put_hex(text, rt_bytes_of(digest, size)) = '\0';
-	request_add_header(&headers, "x-amz-content-sha256: ", text);
-	if (request_is(request, "PUT") &&
-		EVP_Digest(body, request->body.size, digest, &size, EVP_md5(), NULL) == 1) {
-		(void)EVP_EncodeBlock((uint8_t *)text, digest, (int)size);
-		request_add_header(&headers, "Content-MD5: ", text);
-	}
-	if (request_is(request, "PUT") || request_is(request, "POST")) {
-		request_add_header(&headers, "Content-Type: ", "application/octet-stream");
-	}
-	if (credentials->token != NULL) {
-		request_add_header(&headers, "x-amz-security-token: ", credentials->token);
-	}
-	if (request->header != NULL) {
-		request_add_header(&headers, request->header, "");
-	}
-	char *scope = rt_text_format("aws:amz:%s:s3", bucket->region);
-	curl_easy_setopt(bucket->easy, CURLOPT_AWS_SIGV4, scope);
-	curl_easy_setopt(bucket->easy, CURLOPT_USERNAME, credentials->id);
-	curl_easy_setopt(bucket->easy, CURLOPT_PASSWORD, credentials->secret);
-	curl_easy_setopt(bucket->easy, CURLOPT_HTTPHEADER, headers);
-	free(scope);
-	return headers;
 }
 
 static void request_prepare(
@@ -180,15 +131,22 @@ static rt_err request_judge(
 	return err;
 }
 
-static rt_err request_attempt(
-	struct ps_bucket *bucket, const struct ps_request *request, struct rt_errinfo *info)
+static rt_err request_attempt(struct ps_bucket *bucket, const char *url,
+	const struct ps_request *request, const struct ps_credentials *credentials,
+	struct rt_errinfo *info)
 {
 	char reason[CURL_ERROR_SIZE] = "";
 	bucket->status = 0;
 	bucket->body.size = 0;
 	bucket->body.failed = false;
 	curl_easy_setopt(bucket->easy, CURLOPT_ERRORBUFFER, reason);
+	struct curl_slist *headers = credentials != NULL ? ps_signature_headers(url, bucket->region,
+								   request, credentials)
+							 : NULL;
+	curl_easy_setopt(bucket->easy, CURLOPT_HTTPHEADER, headers);
 	const CURLcode code = curl_easy_perform(bucket->easy);
+	curl_easy_setopt(bucket->easy, CURLOPT_HTTPHEADER, NULL);
+	curl_slist_free_all(headers);
 	curl_easy_setopt(bucket->easy, CURLOPT_ERRORBUFFER, NULL);
 	if (code == CURLE_PEER_FAILED_VERIFICATION || code == CURLE_SSL_CACERT_BADFILE) {
 		return rt_errinfo_set(info, RT_E_UNAVAILABLE,
@@ -207,9 +165,7 @@ rt_err ps_request_send(struct ps_bucket *bucket, const char *url, const struct p
 {
 	struct rt_errinfo why = {0};
 	request_prepare(bucket, url, request);
-	struct curl_slist *headers =
-		credentials != NULL ? request_sign(bucket, request, credentials) : NULL;
-	rt_err err = request_attempt(bucket, request, &why);
+	rt_err err = request_attempt(bucket, url, request, credentials, &why);
 	const uint32_t attempts =
 		request->once ? 1 : bucket->attempts * (request->patient ? 10 : 1);
 	const uint64_t until_ms = rt_clock_now_ms() + (uint64_t)attempts * LAST_PAUSE_MS;
@@ -218,10 +174,8 @@ rt_err ps_request_send(struct ps_bucket *bucket, const char *url, const struct p
 		/* The clock's low digits are the jitter. */
 		const uint32_t half_ms = rt_backoff_ms(i - 1, FIRST_PAUSE_MS, LAST_PAUSE_MS) / 2;
 		uv_sleep(half_ms + (uint32_t)(rt_clock_now_ns() % (half_ms + 1)));
-		err = request_attempt(bucket, request, &why);
+		err = request_attempt(bucket, url, request, credentials, &why);
 	}
-	curl_easy_setopt(bucket->easy, CURLOPT_HTTPHEADER, NULL);
-	curl_slist_free_all(headers);
 	return err == RT_OK ? RT_OK
 			    : rt_errinfo_set(info, err == RT_E_TIMEOUT ? RT_E_UNAVAILABLE : err,
 				      "%s", why.text);

@@ -37,6 +37,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
         body = json.dumps(answer).encode()
         self.send_response(503 if self.server.down else 400 if "error" in answer else 200)
         self.send_header("Content-Length", str(len(body)))
+        self.send_header("Content-Type", "application/json")
         self.end_headers()
         self.wfile.write(body)
 

@@ -286,7 +286,10 @@ class Security(OutletTest):
         settings = "method=oidc", "client.id=a", "client.secret=b", f"token.endpoint.url={issuer.url}/token"
         self.start("SASL", ["sasl.mechanism=OAUTHBEARER", *("sasl.oauthbearer." + one for one in settings)],
                    env={"LD_LIBRARY_PATH": os.environ["NEWER_LIBRDKAFKA"]})
+        issuer.down = True
         self.publish()
+        self.wait_state("stalled", "OIDC token|JWT")
+        issuer.down = False
         self.assert_published()
 
     def test_scram_works_or_names_the_version_that_it_needs(self):

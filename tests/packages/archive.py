@@ -118,6 +118,12 @@ class Archive(unittest.TestCase):
         self.assertEqual(here.send("account/alice", "Open"), 1)
         here.stop_and_verify(node)
 
+    def test_its_curl_and_openssl_reach_a_bucket_and_a_provider(self) -> None:
+        home = self.install(platform.machine()).home
+        for words in ["backup_bucket.py"], ["single_sign_on.py", "Validation"]:
+            run("env", f"TROUPE={home}/bin/troupe", f"TROUPED={home}/bin/trouped", sys.executable, *words,
+                cwd=ROOT + "/tests/integration")
+
     def test_the_other_architecture_serves_a_worker_and_survives_kill_9(self) -> None:
         other = self.install(OTHER)
         node = other.start()

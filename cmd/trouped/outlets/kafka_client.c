@@ -59,7 +59,7 @@ static void kafka_on_log(
 	const char *after_thread = strncmp(text, "[thrd:", 6) == 0 ? strstr(text, "]: ") : NULL;
 	text = after_thread != NULL ? after_thread + 3 : text;
 	rt_log(RT_LOG_DEBUG, "outlet", "%s: %s: %s", access->id, facility, text);
-	if (level > LOG_INFO || strcmp(facility, "FAIL") != 0) {
+	if (level > LOG_INFO || (strcmp(facility, "FAIL") != 0 && strcmp(facility, "OIDC") != 0)) {
 		return;
 	}
 	char explained[TD_SINK_ERROR_BYTES];
