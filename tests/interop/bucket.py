@@ -181,14 +181,14 @@ def standby(_: argparse.Namespace) -> None:
     """The standby is stopped during the load, because it would share the cores with the cluster."""
     def catch_up() -> Any:
         process = site.enter_context(Standby(site.backup[0], data, *site.backup[1:], env=site.env))
-        while not process.has(follower.last()):
+        while not process.has(follower.parts[-1]["backup"]):
             time.sleep(.25)
         return process
     with Site() as site:
         follower, data = site.start(1).follow(), site.directory + "/standby"
         catch_up().kill()
         while sum(part["records"] for part in follower.parts) < 10_000_000:
-            site.call("bench", "--seconds", "10s", "--entities", "100000", "--batch", "64")
+            site.call("bench", "--seconds", "10s", "--entities", "100000", "--callers", "1024")
         site.call("send", "account/last", "Open")
         follower.stop()
         site.nodes[0].close()
