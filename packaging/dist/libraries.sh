@@ -21,7 +21,12 @@ case $1 in
 nng) # Troupe does TLS itself.
 	with_cmake -DNNG_ENABLE_TLS=OFF -DNNG_TESTS=OFF -DNNG_TOOLS=OFF
 	;;
-curl) # librdkafka asks for versioned symbols.
+curl)
+	# An effect turns decoding off when it sees a header such as "Content-Encoding: UTF-8". Unlike curl 7, curl 8
+	# has by then decided to fail the body.
+	sed -i '/^static CURLcode error_do_write/,/^}/s/!nbytes)/!nbytes || data->set.http_ce_skip)/' lib/content_encoding.c
+	grep -q 'nbytes || data->set.http_ce_skip' lib/content_encoding.c
+	# librdkafka asks for versioned symbols.
 	with_cmake -DHTTP_ONLY=ON -DCURL_USE_OPENSSL=ON -DCURL_LIBCURL_VERSIONED_SYMBOLS=ON -DCURL_USE_PKGCONFIG=OFF \
 		-DCURL_USE_LIBPSL=OFF -DCURL_USE_LIBSSH2=OFF -DCURL_DISABLE_COOKIES=ON -DCURL_DISABLE_WEBSOCKETS=ON \
 		-DCURL_CA_BUNDLE=/etc/ssl/certs/ca-certificates.crt -DCURL_CA_PATH=/etc/ssl/certs \

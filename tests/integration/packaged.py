@@ -53,10 +53,10 @@ class Settings(unittest.TestCase):
         self.assertEqual(settings("\n".join([text(SETTINGS), *lines])), settings(text(SETTINGS), "--tokens=optional"))
 
     def test_every_value_is_one_that_a_node_takes(self) -> None:
-        """Some of them exclude each other."""
+        """Some of them exclude each other, and the file of `issuers` would have to exist."""
         lines = found(r"^#?([a-z-]+ = .*)", SETTINGS)
-        for without in ("tls-cert", "tls-key", "tls-ca"), ("tls", "tls-name"):
-            kept = [line for line in lines if line.split()[0] not in without]
+        for without in ("tls-cert", "tls-key", "tls-ca", "bootstrap"), ("tls", "tls-name", "bootstrap"):
+            kept = [line for line in lines if line.split()[0] not in (*without, "issuers")]
             self.assertEqual(settings("\n".join(kept).replace("INVITATION", INVITATION))["name"], "n1")
 
 
