@@ -1,11 +1,13 @@
 /* signature.c - AWS Signature Version 4. libcurl can sign too, but 8.14, which Debian 13 has, gets
  * it wrong for the escaped characters that the ids of uploads and of pages contain. */
 #include <ctype.h>
-#include <openssl/hmac.h>
-#include <time.h>
+#include <openssl/evp.h>
+#include <stdio.h>
 
 #include "persistence/bucket/bucket_core.h"
 #include "runtime/base/assert.h"
+#include "runtime/base/clock.h"
+#include "runtime/base/instant.h"
 #include "runtime/base/text.h"
 
 #define HASH_BYTES 32u
@@ -65,9 +67,9 @@ static void signing_authorize(struct signing *signing, const char *now, const ch
 		rt_bytes_str("s3"), rt_bytes_str("aws4_request"), rt_bytes_str(text)};
 	struct rt_bytes key = rt_bytes_str(secret);
 	for (size_t i = 0; i < sizeof(steps) / sizeof(steps[0]); i++) {
-		key = rt_bytes_of(RT_MUST(HMAC(EVP_sha256(), key.data, (int)key.size, steps[i].data,
-					  steps[i].size, macs[i], NULL)),
-			HASH_BYTES);
+		RT_ASSERT(EVP_Q_mac(NULL, "HMAC", NULL, "SHA256", NULL, key.data, key.size,
+				  steps[i].data, steps[i].size, macs[i], HASH_BYTES, NULL) != NULL);
+		key = rt_bytes_of(macs[i], HASH_BYTES);
 	}
 	*rt_put_hex(hash, key) = '\0';
 	signing_add(signing, rt_text_format("Authorization: AWS4-HMAC-SHA256 Credential=%s/%s, "
@@ -84,11 +86,12 @@ struct curl_slist *ps_signature_headers(const char *url, const char *region,
 	const struct ps_request *request, const struct ps_credentials *credentials)
 {
 	struct signing signing = {0};
-	char now[sizeof("20270102T120000Z")], body[HASH_CHARS];
+	char iso[RT_INSTANT_CHARS], now[sizeof("20270102T120000Z")], body[HASH_CHARS];
 	const char *host = url + strcspn(url, ":") + strlen("://"),
 		   *path = host + strcspn(host, "/?");
-	(void)strftime(now, sizeof(now), "%Y%m%dT%H%M%SZ",
-		gmtime_r(&(time_t){time(NULL)}, &(struct tm){0}));
+	rt_instant_print(rt_clock_wall_ms(), iso);
+	snprintf(now, sizeof(now), "%.4s%.2s%.5s%.2s%.2sZ", iso, iso + 5, iso + 8, iso + 14,
+		iso + 17);
 	signing_hash(request->body, body);
 	pr_buffer_printf(&signing.canonical, "%s\n%s%.*s\n%s\n", request->method,
 		path[0] == '/' ? "" : "/", (int)strcspn(path, "?"), path,

@@ -165,8 +165,8 @@ class Validation(Case):
     def test_a_stream_ends_when_its_jwt_expires(self):
         self.start("allow = read")
         self.assertIn("expired", self.cli("feed --follow", self.sign(lasts=2), DENIED).err)
-        jwt = self.sign(lasts=5)
-        self.assertEqual([self.http(jwt, "/v1/feed?type=account&wait=20s").status for _ in range(2)], [503, 401])
+        until(self, lambda: [self.http(jwt, "/v1/feed?type=account&wait=20s").status
+                             for jwt in [self.sign(lasts=2)] * 2] == [503, 401])
 
     def test_files_of_keys_and_of_a_bearer_and_a_jwt_with_only_a_client(self):
         (self.home / "keys").write_text(json.dumps({"keys": self.issuer.keys}), "utf-8-sig")

@@ -66,7 +66,7 @@ static void a_token_file_is_read_however_it_was_saved(void **state)
 
 static void what_is_wrong_is_said_without_the_token(void **state)
 {
-	static const char large[5000] = TOKEN;
+	static const char large[40000] = TOKEN;
 	char token[PR_SHOWN_TOKEN_MAX];
 	struct pr_trust trust;
 	(void)state;
@@ -83,7 +83,7 @@ static void what_is_wrong_is_said_without_the_token(void **state)
 	assert_says("is empty");
 	save(large, sizeof(large));
 	assert_err(pr_credentials_token_file(path, "F", token, &info), RT_E_INVAL);
-	assert_says("more than 4096 bytes");
+	assert_says("more than 32768 bytes");
 	save(TOKEN, strlen(TOKEN));
 	assert_err(pr_trust_init(&trust, path, "C", &info), RT_E_INVAL);
 	assert_says("has no certificate in PEM");
