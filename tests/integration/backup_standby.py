@@ -171,6 +171,16 @@ class Promotion(Case):
             file.write(b"rust")
         self.promote(standby, says="the whole backup")
 
+    def test_it_keeps_what_it_has_applied_from_a_file_that_is_damaged_later(self):
+        self.place = self.folder + "/shop"
+        self.take()
+        with self.standby() as standby:
+            self.catch_up(standby)
+        content = (file := Path(self.place, "000002.backup")).read_bytes()
+        file.write_bytes(content[:520] + bytes([content[520] ^ 1]) + content[521:])
+        self.catch_up(standby := self.standby())
+        self.run_it("standby", "promote", standby.data, "--backup", "1", code=USAGE, says="has backup 3 already")
+
     def test_of_a_standby_and_its_copy_only_one_is_promoted(self):
         self.take()
         with self.standby() as standby:

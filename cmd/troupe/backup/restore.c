@@ -353,6 +353,13 @@ static enum tr_exit restore_from_locked(struct tr_options options, struct restor
 		options.backup.master_key = state->master_key[0] != '\0' ? state->master_key : NULL;
 	}
 	if (options.backup.number != 0 && options.backup.number < state->number) {
+		if (source->promotes && !options.cluster.accept_loss) {
+			return TR_FAIL(TR_USAGE,
+				"--backup: the standby has backup %" PRIu64
+				" already, which this would "
+				"discard; use troupe restore with another --data, or --accept-loss",
+				state->number);
+		}
 		state->number = 0; /* The standby's store is of no use. */
 	}
 	bool has_standby = state->number != 0 && options.backup.only == NULL &&

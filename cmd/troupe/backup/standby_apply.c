@@ -103,8 +103,14 @@ static rt_err applying_read(struct tr_applying *applying, struct rt_errinfo *inf
 		const uint64_t stored = ps_store_last_offset(applying->standby.store, log);
 		struct applying_pass pass = {
 			applying, log, stored, part->ends[log].first_asked, RT_OK, info};
-		const rt_err err = ps_backup_read(applying->backup, log, stored > 0 ? stored : 1,
+		rt_err err = ps_backup_read(applying->backup, log, stored > 0 ? stored : 1,
 			applying_visit, &pass, info);
+		/* A block that the standby has already need not be readable. */
+		if (err == RT_E_CORRUPT &&
+			ps_bulk_load_last(applying->standby.load, log) == stored) {
+			err = ps_backup_read(
+				applying->backup, log, stored + 1, applying_visit, &pass, info);
+		}
 		RT_TRY(err != RT_OK ? err : pass.err);
 	}
 	return RT_OK;
