@@ -17,6 +17,7 @@
 #include "cmd/troupe/terminal.h"
 #include "persistence/backup/retention.h"
 #include "persistence/files.h"
+#include "persistence/repair/scrub.h"
 #include "persistence/sweep/sweep.h"
 #include "runtime/base/file.h"
 #include "runtime/base/instant.h"
@@ -44,12 +45,30 @@ static rt_err restore_clone(
 	return err == RT_E_IO ? RT_E_CORRUPT : err; /* The backup may still serve. */
 }
 
+/* Nothing has read the standby's older files, and they become the new cluster's only copy. */
+static rt_err restore_scrub(struct ps_store *store, struct rt_errinfo *info)
+{
+	size_t count;
+	struct ps_scrub_file *files = ps_scrub_list(store, &count);
+	rt_err err = RT_OK;
+	for (size_t i = 0; err == RT_OK && i < count; i++) {
+		err = ps_scrub_read(store, &files[i], NULL, info);
+	}
+	free(files);
+	return err;
+}
+
 static rt_err restore_make(struct tr_restoring *restoring, const char *dir, const char *beside,
 	struct rt_errinfo *info)
 {
 	struct ps_store *store;
 	RT_TRY(tr_restoring_fill(restoring, beside, info));
 	RT_TRY(ps_store_open(&(struct ps_store_options){.dir = beside}, &store, info));
+	const rt_err scrubbed = restoring->known != NULL ? restore_scrub(store, info) : RT_OK;
+	if (scrubbed != RT_OK) {
+		ps_store_close(store);
+		return scrubbed;
+	}
 	/* Apply the restored sweeps to the files now. Otherwise a node would serve the deleted or
 	 * erased records in its feed until it had applied the sweeps itself. */
 	struct rt_errinfo why = {0};

@@ -6,7 +6,6 @@
 
 #include "cmd/troupe/backup/open_locks.h"
 #include "cmd/troupe/terminal.h"
-#include "persistence/repair/scrub.h"
 #include "persistence/sweep/sweep.h"
 #include "runtime/base/assert.h"
 #include "sharding/replica/restart_mark.h"
@@ -144,19 +143,6 @@ static bool restoring_compare(void *arg, uint64_t offset, struct rt_bytes bytes)
 	return false;
 }
 
-/* Nothing has read the standby's older files, and they become the new cluster's only copy. */
-static rt_err restoring_scrub(struct tr_restoring *restoring)
-{
-	size_t count;
-	struct ps_scrub_file *files = ps_scrub_list(restoring->store, &count);
-	rt_err err = RT_OK;
-	for (size_t i = 0; err == RT_OK && i < count; i++) {
-		err = ps_scrub_read(restoring->store, &files[i], NULL, restoring->info);
-	}
-	free(files);
-	return err;
-}
-
 static rt_err restoring_adopt_shard(struct tr_restoring *restoring, uint32_t shard)
 {
 	const uint64_t least = restoring->cut.point->least[shard];
@@ -196,7 +182,6 @@ static rt_err restoring_adopt(struct tr_restoring *restoring)
 	for (uint32_t shard = 0; shard + 1 < cut->backup->log_count; shard++) {
 		RT_TRY(restoring_adopt_shard(restoring, shard));
 	}
-	RT_TRY(restoring_scrub(restoring));
 	return tr_erasures_note_stored(restoring->erasures, restoring->store, restoring->info);
 }
 
