@@ -282,14 +282,13 @@ class Security(OutletTest):
     def test_oidc_with_a_newer_librdkafka(self):
         """The broker's default validator wants a JWT without a signature."""
         issuer = self.enterContext(Issuer())
-        issuer.routes["/token"] = lambda _: {"access_token": issuer.unsigned("admin")}
+        issuer.routes["/token"] = lambda _: {"error": "invalid_client"}
         settings = "method=oidc", "client.id=a", "client.secret=b", f"token.endpoint.url={issuer.url}/token"
         self.start("SASL", ["sasl.mechanism=OAUTHBEARER", *("sasl.oauthbearer." + one for one in settings)],
                    env={"LD_LIBRARY_PATH": os.environ["NEWER_LIBRDKAFKA"]})
-        issuer.down = True
         self.publish()
-        self.wait_state("stalled", "OIDC token|JWT")
-        issuer.down = False
+        self.wait_state("stalled", "OIDC token")
+        issuer.routes["/token"] = lambda _: {"access_token": issuer.unsigned("admin")}
         self.assert_published()
 
     def test_scram_works_or_names_the_version_that_it_needs(self):
