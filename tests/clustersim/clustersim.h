@@ -217,7 +217,8 @@ struct cs_node {
 	bool has_lost, is_refilling; /* data, ever; and not yet made up for */
 	bool is_repairing;           /* is not up, but fetches and sends damaged records */
 	struct sh_divergence divergences[CS_GROUPS];
-	uint32_t amnesia; /* a bit for each group */
+	uint32_t amnesia;  /* a bit for each group */
+	bool is_shrinking; /* Its log ends with an uncommitted change to under three voters. */
 	struct mem_shape shape;
 	struct rt_sim_world world;
 	struct rt_sim *sim;

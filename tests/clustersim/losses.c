@@ -26,7 +26,8 @@ static bool others_are_a_majority(const struct cs_node *node)
 	const struct cs *cs = node->cs;
 	bool are = true;
 	for (uint32_t id = 1; id <= CS_NODES; id++) {
-		are = are && (id == node->id || !cs->nodes[id].is_refilling);
+		are = are && (id == node->id || !cs->nodes[id].is_refilling) &&
+		      !cs->nodes[id].is_shrinking;
 	}
 	for (uint32_t group = 0; group < cs_groups(cs); group++) {
 		const struct sh_members members = cs_check_members(&cs->truth[group]);
@@ -87,6 +88,13 @@ void cs_losses_after_turn(struct cs_node *node)
 {
 	uint32_t unfilled = 0;
 	node->amnesia = 0;
+	node->is_shrinking = false;
+	for (uint32_t group = 0; node->cs->has_losses && group < cs_groups(node->cs); group++) {
+		const struct sh_raft_set *set =
+			sh_raft_members(sh_replica_raft(node->replicas[group]));
+		node->is_shrinking |= set->index > node->cs->truth[group].count &&
+				      sh_members_voter_count(&set->members) < 3;
+	}
 	for (uint32_t group = 0; node->has_lost && group < cs_groups(node->cs); group++) {
 		node->amnesia |=
 			(uint32_t)sh_raft_has_amnesia(sh_replica_raft(node->replicas[group]))

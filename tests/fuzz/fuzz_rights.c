@@ -42,7 +42,7 @@ static void calls_stay_within_their_right(struct rt_bytes batch)
 		Troupe__Access__Token token = TROUPE__ACCESS__TOKEN__INIT;
 		token.rights = rights;
 		token.n_rights = 4;
-		principal = td_principal_new(&auth, &token);
+		(void)td_principal_new(&auth, &token, &principal);
 	}
 	for (struct pr_call call; pr_batch_next(&batch, &call) == 1;) {
 		char lacks[AC_PERMISSION_TEXT] = "";
