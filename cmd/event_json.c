@@ -79,4 +79,7 @@ void cmd_event_add(struct pr_buffer *line, const struct pr_event *event)
 		pr_json_uint(line, "togetherEvents", event->together_events);
 	}
 	pr_buffer_printf(line, ",\"shard\":%u,\"offset\":%" PRIu64, event->shard, event->offset);
+	if (event->data_version != 0) {
+		pr_json_uint(line, "dataVersion", event->data_version);
+	}
 }

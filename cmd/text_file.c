@@ -121,7 +121,7 @@ size_t cmd_text_file_read(struct cmd_text_file *source, char *out, size_t capaci
 	return size;
 }
 
-/* Detects the encoding, and skips a byte order mark. Rejects workbooks and zip archives. */
+/* Detects the encoding, and skips a byte order mark. Rejects well-known binary formats. */
 static rt_err text_file_begin(struct cmd_text_file *source, struct rt_errinfo *info)
 {
 	static const char mark[] = "\xef\xbb\xbf";
@@ -133,6 +133,19 @@ static rt_err text_file_begin(struct cmd_text_file *source, struct rt_errinfo *i
 		return rt_errinfo_set(info, RT_E_INVAL,
 			"the file is a workbook or a zip archive, not text: save the sheet as CSV, "
 			"or unpack the file");
+	}
+	static const char *const others[][2] = {
+		{"\x28\xb5\x2f\xfd", "compressed with zstd: unpack it with zstd -d"},
+		{"\3757zXZ", "compressed with xz: unpack it with xz -d"},
+		{"BZh91AY", "compressed with bzip2: unpack it with bzip2 -d"},
+		{"\x04\x22\x4d\x18", "compressed with LZ4: unpack it with lz4 -d"},
+		{"PAR1\x15", "Parquet: export it as text"}, {"Obj\x01", "Avro: export it as text"},
+		{"SQLite format 3", "an SQLite database: export it as text"},
+		{"PGDMP\x01", "a dump of PostgreSQL: restore it, and export it as text"}};
+	for (size_t i = 0; i < sizeof(others) / sizeof(others[0]); i++) {
+		if (rt_bytes_has_prefix(rest, others[i][0])) {
+			return rt_errinfo_set(info, RT_E_INVAL, "the file is %s", others[i][1]);
+		}
 	}
 	source->order = rt_text_encoding(rest);
 	text_file_skip(source, source->order != RT_TEXT_NOT_UTF16 ? 2

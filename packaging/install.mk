@@ -97,7 +97,7 @@ install: deps-build
 	$(Q)$(INSTALL) -m 644 $(LIBRARIES) "$(DESTDIR)$(LIB_DIR)"
 	$(Q)ln -sf $(LIB_SO) "$(DESTDIR)$(LIB_DIR)/libtroupe.so"
 	$(Q)$(INSTALL) -m 644 proto/include/troupe/*.h $(GEN)/proto/troupe.pb-c.h "$(DESTDIR)$(INCLUDE_DIR)"
-	$(Q)$(INSTALL) -m 644 proto/troupe.proto proto/work.proto proto/consumers.proto proto/runs.proto proto/sweeps.proto \
+	$(Q)$(INSTALL) -m 644 proto/troupe.proto proto/work.proto proto/consumers.proto proto/runs.proto proto/sweeps.proto proto/inlets.proto \
 	  actors/access/access.proto persistence/record.proto "$(DESTDIR)$(DATA_DIR)"
 	$(Q)sed 's|"proto/troupe.proto"|"troupe.proto"|' sdk/c/queue/queue.proto > \
 	  "$(DESTDIR)$(DATA_DIR)/queue.proto"

@@ -132,10 +132,11 @@ static unsigned char dedupe_filter(void *state, int level, const char *key, size
 	unsigned char *changed)
 /* NOLINTEND(readability-function-size,readability-non-const-parameter) */
 {
-	(void)level, (void)value, (void)value_size, (void)new_value, (void)new_size, (void)changed;
+	(void)level, (void)new_value, (void)new_size, (void)changed;
 	const struct ps_store *store = state;
 	ps_background_pace(atomic_load_explicit(&store->rest_percent, memory_order_relaxed));
-	if (key_size != PS_KEY_DEDUPE && key_size != PS_KEY_ID_LIST) {
+	const bool is_lasting = key_size == PS_KEY_DEDUPE && value_size == 1 && value[0] == 2;
+	if (is_lasting || (key_size != PS_KEY_DEDUPE && key_size != PS_KEY_ID_LIST)) {
 		return 0;
 	}
 	uint32_t shard = ps_get_u16((const uint8_t *)key);

@@ -8,7 +8,8 @@
  *              shard u16, 0, 1    how far the chunk that is being written reaches
  *              shard u16, 0, 2    the state of the shard's sweeps (sweep_state.h)
  *   dedupe     shard u16, hash of entity and command id u48, offset u64
- *              The value is one byte. An empty value means that the hash is of the id alone.
+ *              The value is one byte: 2 for a lasting id, and otherwise 1.
+ *              An empty value means that the hash is of the id alone.
  *              shard u16, 14 bytes 0xff, last offset u64    the ids of one chunk (id_list.h)
  *   tags       shard u16, tag, 0, offset u64
  *   snapshots  shard u16, pid, 0, 8 bytes 0xff

@@ -32,6 +32,12 @@ struct ps_store;
 /* The deduplication window: a retried command is recognized while its record is among this many
  * newest records of its shard. */
 #define PS_DEDUPE_WINDOW 1048576u
+/* A command id with this prefix is *lasting*: it is recognized for as long as its record exists. */
+#define PS_LASTING_ID    "$in:"
+static inline bool ps_id_is_lasting(struct rt_bytes id)
+{
+	return rt_bytes_has_prefix(id, PS_LASTING_ID);
+}
 
 /* How many bytes one checkpoint moves from the journal into RocksDB, if memory and disk space are
  * ample. */

@@ -26,6 +26,7 @@ enum {
 	EV_TOGETHER,
 	EV_TOGETHER_EVENTS,
 	EV_WRITTEN,
+	EV_DATA_VERSION,
 };
 enum {
 	PAGE_EVENT = 1,
@@ -88,6 +89,8 @@ static bool event_page_field(
 		return pr_field_text(field, &out->together);
 	case EV_TOGETHER_EVENTS:
 		return pr_field_u32(field, &out->together_events);
+	case EV_DATA_VERSION:
+		return pr_field_u32(field, &out->data_version);
 	case EV_WRITTEN:
 		return pr_field_u64(field, &out->written_ms);
 	default:
@@ -203,7 +206,8 @@ size_t pr_event_body_size(const struct pr_event *event)
 	       pr_bytes_size(event->depends_on) + pr_number_size(event->index) +
 	       pr_bytes_size(event->by) + pr_bytes_size(event->traceparent) +
 	       pr_wide_bytes_size(event->metadata) + pr_wide_bytes_size(event->together) +
-	       pr_wide_number_size(event->together_events) + pr_wide_number_size(event->written_ms);
+	       pr_wide_number_size(event->together_events) +
+	       pr_wide_number_size(event->written_ms) + pr_wide_number_size(event->data_version);
 }
 
 uint8_t *pr_event_put(uint8_t *at, const struct pr_event *event, size_t body_size)
@@ -227,7 +231,8 @@ uint8_t *pr_event_put(uint8_t *at, const struct pr_event *event, size_t body_siz
 	at = pr_wide_bytes_put(at, EV_METADATA, event->metadata);
 	at = pr_wide_bytes_put(at, EV_TOGETHER, event->together);
 	at = pr_wide_number_put(at, EV_TOGETHER_EVENTS, event->together_events);
-	return pr_wide_number_put(at, EV_WRITTEN, event->written_ms);
+	at = pr_wide_number_put(at, EV_WRITTEN, event->written_ms);
+	return pr_wide_number_put(at, EV_DATA_VERSION, event->data_version);
 }
 
 size_t pr_page_rest_size(const struct pr_page *page)

@@ -26,6 +26,7 @@ struct pr_event {
 	uint64_t seq, offset, time_ms;
 	uint64_t written_ms; /* 0 unless the event was imported or copied */
 	uint32_t shard, version, index;
+	uint32_t data_version; /* 0 unless the payload was upcast from `version` */
 };
 
 /* Returns when the event entered this cluster's log. Unlike time_ms, this time increases within a

@@ -73,6 +73,7 @@ struct pr_status_fields {
 	 * have the fields of the message Consumer in consumers.proto. */
 	char runsIn, tag, stateMs, owners, worker, inFlight, stoppedAt, stoppedEvent, differs,
 		database, fedBy, copyOf;
+	char inlets, rejected; /* An inlet also has the fields of a consumer that apply. */
 	/* Added by cmd/trouped/metrics/metrics.c to its own copy of the status */
 	char late, allProcesses, workerProcesses, fedProcesses, workerProjections, outlets;
 };

@@ -33,6 +33,7 @@ static const struct verb {
 	[AC_MAY_TIMERS] = {"timers", 0, false, "timers"},
 	[AC_MAY_EFFECTS] = {"effects", 0, false, "effects"},
 	[AC_MAY_ERASE] = {"erase", 2, true, "erase customer/* or erase *"},
+	[AC_MAY_INLET] = {"inlet", 1, false, "inlet orders or inlet *"},
 	[AC_MAY_JOIN] = {"join", 0, false, NULL},
 };
 
@@ -43,7 +44,7 @@ static const struct role {
 	{"read", READS},
 	{"write", READS | BIT(COMMAND)},
 	{"operate", BIT(STATUS) | BIT(PROJECTION) | BIT(PROCESS) | BIT(CLUSTER) | BIT(AUDIT) |
-			    BIT(TIMERS)},
+			    BIT(TIMERS) | BIT(INLET)},
 	{"view-node", READS | BIT(STATUS) | BIT(GATE)},
 	/* The word "effects" parses as this preset, never as the bare permission. */
 	{"effects", BIT(EFFECTS) | BIT(GATE)},

@@ -36,6 +36,7 @@ enum ac_verb {
 	AC_MAY_TIMERS,
 	AC_MAY_EFFECTS,
 	AC_MAY_ERASE, /* patterns for: aggregate type, entity id */
+	AC_MAY_INLET, /* part: inlet name */
 	AC_MAY_JOIN,  /* lets a node join; only invitations have it, and it cannot be granted */
 	AC_VERBS
 };

@@ -2,6 +2,7 @@
 #include "actors/call/command_sender.h"
 
 #include "actors/call/content_hash.h"
+#include "persistence/store.h"
 #include "runtime/base/hash.h"
 
 #define PROCESS_ID_BYTES 16u
@@ -41,13 +42,13 @@ static bool sender_is_timer_id(struct rt_bytes id)
 }
 
 /* Returns true if a command that has no hash of its sender's `permissions` comes from a timer, a
- * schedule or a process manager. The missing hash does not prove that: commands sent without a
+ * schedule, an inlet or a process manager. The missing hash does not prove that: commands sent without a
  * token, or by earlier Troupe releases, lack it too. */
 static bool sender_is_derived(struct rt_bytes id, uint32_t content, struct rt_bytes depends_on)
 {
 	return sender_is_timer_id(id) ||
 	       (content == AC_CONTENT_GIVEN &&
-		       (sender_id_begins(id, "schedule:") ||
+		       (sender_id_begins(id, "schedule:") || ps_id_is_lasting(id) ||
 			       (id.size == PROCESS_ID_BYTES && depends_on.size > 0)));
 }
 

@@ -12,6 +12,9 @@
  * caller must read the entity to learn how far the import got. With BAD_REQUEST, the response's
  * `seq` identifies the invalid event.
  *
+ * "$Retract" is an "$Import" of a tombstone, for `troupe import --replace`. The next sweep frees
+ * the id, and nothing that belongs to the entity is erased elsewhere.
+ *
  * Process managers ignore copied events, except those of "$ImportAndReact". They recognize copies
  * by the prefix of `by`, which no token name can have. A copied record keeps the original's
  * timestamp, so the time of the copy is stored in the field that normally holds the response.
@@ -24,7 +27,10 @@
 #define AC_COPY_COMMAND             "$Copy"
 #define AC_IMPORT_COMMAND           "$Import"
 #define AC_IMPORT_AND_REACT_COMMAND "$ImportAndReact"
-#define AC_IMPORT_EVENTS_MAX        2000u /* most events in one import call */
+#define AC_RETRACT_COMMAND          "$Retract"
+#define AC_RETRACT_BY               AC_COPY_BY "$replace"
+#define AC_IMPORT_TRIAL_BYTES       (64u << 20) /* most bytes of one entity's events in a trial */
+#define AC_IMPORT_EVENTS_MAX        2000u       /* most events in one import call */
 /* The prefix of a copied record's `by`, in place of AC_COPY_BY, if process managers are to react to
  * the record. */
 #define AC_REACT_BY                 "import:"
@@ -36,11 +42,11 @@
 
 static inline bool ac_import_is_command(struct rt_bytes name)
 {
-	return rt_bytes_is(name, AC_IMPORT_COMMAND) ||
+	return rt_bytes_is(name, AC_IMPORT_COMMAND) || rt_bytes_is(name, AC_RETRACT_COMMAND) ||
 	       rt_bytes_is(name, AC_IMPORT_AND_REACT_COMMAND);
 }
 
-/* Returns true if the name is $Copy, $Import or $ImportAndReact. */
+/* Returns true if the name is $Copy, $Import, $ImportAndReact or $Retract. */
 static inline bool ac_copy_is_command(struct rt_bytes name)
 {
 	return name.size > 0 && name.data[0] == '$' &&
@@ -54,10 +60,15 @@ static inline bool ac_copy_is_by(struct rt_bytes by)
 	return rt_bytes_has_prefix(by, AC_COPY_BY);
 }
 
+static inline bool ac_copy_is_any_by(struct rt_bytes by)
+{
+	return ac_copy_is_by(by) || rt_bytes_has_prefix(by, AC_REACT_BY);
+}
+
 /* Returns true if the record was copied or imported, and so has its original's timestamp. */
 static inline bool ac_copy_is_record(const struct ps_record *record)
 {
-	return ac_copy_is_by(record->by) || rt_bytes_has_prefix(record->by, AC_REACT_BY);
+	return ac_copy_is_any_by(record->by);
 }
 
 /* Returns when a command's record was written. For a record that was copied from a backup or

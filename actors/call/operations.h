@@ -29,12 +29,13 @@ enum ac_server {
 	AC_BY_NODE,        /* the node that received the call, which may ask other nodes */
 	AC_BY_FEED,        /* the contacted node, from the events of all shards */
 	AC_BY_SESSION,     /* the node that received the call, as part of a worker's session */
-	AC_BY_VIEWS,       /* a node that keeps views */
+	AC_BY_VIEWS,       /* the daemon of a node that keeps views, or receives webhooks */
 	AC_BY_ENTITY,      /* the entity, at the leader of its shard */
 	AC_BY_TOGETHER,    /* that leader's transactions */
 	AC_BY_COORDINATOR, /* the leader of the meta group */
 	/* the leader of the shard that the consumer's name hashes to (its home shard) */
 	AC_BY_CONSUMERS,
+	AC_BY_INLETS, /* the leader of the shard that stores the inlets */
 	/* For the following services, the call's field `id` holds a shard number instead of an
 	 * entity id. */
 	AC_BY_LOG,

@@ -22,11 +22,17 @@ static const struct {
 	[AC_FEATURE_RUNS] = {"runs", 6, "0.15.0"},
 	[AC_FEATURE_REMOVALS] = {"log-of-removals", 7, "0.16.0"},
 	[AC_FEATURE_EXAMPLE_NAMES] = {"example-names", 8, "0.19.0"},
+	[AC_FEATURE_INLETS] = {"inlets", 9, "0.22.0"},
 };
 
 uint32_t ac_features_level(const struct ac_registry *registry)
 {
 	return atomic_load_explicit(&registry->feature_level, memory_order_relaxed);
+}
+
+uint32_t ac_feature_level(enum ac_feature feature)
+{
+	return features[feature].level;
 }
 
 bool ac_feature_is_on(const struct ac_registry *registry, enum ac_feature feature)

@@ -21,7 +21,7 @@
 #include "actors/catalog/registry.h"
 
 /* The highest feature level that this build supports. Versions up to 0.7.0 have level 0. */
-#define AC_FEATURE_LEVEL 8u
+#define AC_FEATURE_LEVEL 9u
 
 enum ac_feature {
 	/* Every member reports its version, and refuses nodes and stores with an incompatible
@@ -55,9 +55,16 @@ enum ac_feature {
 	/* A worker may take the type name of an example. This is gated because an older node would
 	 * go on serving the example under that name. */
 	AC_FEATURE_EXAMPLE_NAMES,
+	/* Inlets run, imports are tried out and replaced, and outlets may change what they publish.
+	 * This is gated because an older node would forget lasting command ids, and publish personal
+	 * fields that an outlet is to leave out. */
+	AC_FEATURE_INLETS,
 	AC_FEATURES
 };
 
+#define AC_INLETS_ARE_OFF "until all nodes run 0.22.0 or later; then run `troupe cluster upgrade`"
+
+uint32_t ac_feature_level(enum ac_feature feature);
 bool ac_feature_is_on(const struct ac_registry *registry, enum ac_feature feature);
 
 /* Returns the cluster's feature level as far as this process knows it. A new registry has level

@@ -58,6 +58,7 @@ enum ac_misread_cause {
 /* Says why a reader cannot read a message. It quotes only declarations and never the payload, so it
  * is safe to show in a status. */
 struct ac_misread {
+	const char *format; /* the declared format of a scalar with another type, or NULL */
 	enum ac_misread_cause cause;
 	char path[AC_MISREAD_PATH]; /* path of the affected field, such as "lines.sku" */
 	/* For AC_MISREAD_UNKNOWN: a field that only the reader has at that place (a likely rename),

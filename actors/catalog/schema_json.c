@@ -248,8 +248,12 @@ static bool walk_value(
 			writer.kind == AC_FORM_SHAPE ? writer.type->messages[writer.index] : NULL,
 			value);
 	case AC_FORM_SCALAR:
-		return walk_is_scalar(walk, reader, value) ||
-		       ac_walk_fail(walk, AC_MISREAD_TYPE, NULL);
+		if (walk_is_scalar(walk, reader, value)) {
+			return true;
+		}
+		(void)ac_walk_fail(walk, AC_MISREAD_TYPE, NULL);
+		walk->why->format = reader.field->format;
+		return false;
 	default:
 		return walk_is_listed(walk, reader, writer, value);
 	}

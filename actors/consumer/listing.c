@@ -3,6 +3,7 @@
 
 #include "actors/consumer/consumers_core.h"
 #include "actors/entity/reply.h"
+#include "actors/module/outlet_url.h"
 #include "proto/position.h"
 #include "proto/shard_offsets.h"
 #include "runtime/base/arena.h"
@@ -244,6 +245,8 @@ static Troupe__Consumers__Consumer *listing_entry_of(
 		out->url = outlet->url;
 		out->n_events = outlet->n_events;
 		out->events = outlet->events;
+		out->compacted = consumer->subscription.compacted;
+		out->outlet = ac_outlet_is_shaped(outlet) ? consumer->subscription.outlet : NULL;
 		out->cloudevents = outlet->cloudevents;
 		out->connected = consumer->subscription.connected && consumer->session_count > 0;
 	}

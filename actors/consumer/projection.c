@@ -9,6 +9,7 @@
  */
 #include "actors/call/sweep_calls.h"
 #include "actors/consumer/consumers_core.h"
+#include "actors/consumer/subscription/personal_fields.h"
 #include "proto/buffer_fields.h"
 #include "proto/position.h"
 #include "runtime/base/array.h"
@@ -198,6 +199,26 @@ static void projection_count_failure(struct ac_consumer *consumer, struct ac_que
 			  rt_backoff_ms(pending->failures - 1, RETRY_MS, RETRY_MAX_MS);
 }
 
+static bool projection_omits_personal(const struct ac_consumer *consumer)
+{
+	return consumer->subscription.outlet != NULL &&
+	       consumer->subscription.outlet->without_personal;
+}
+
+static bool projection_reads(struct ac_consumer_session *session, struct ac_queued_event *pending)
+{
+	const struct ac_consumer *consumer = session->consumer;
+	if (projection_omits_personal(consumer) &&
+		!ac_personal_fields_are_known(consumer->host->options.registry, &pending->event)) {
+		ac_consumers_keep_text(
+			&pending->error, rt_bytes_str("no release declares this event, so its "
+						      "personal fields are unknown"));
+		return false;
+	}
+	return ac_readers_admit(
+		&session->readers, consumer->entry, &pending->event, &pending->error);
+}
+
 /* Returns true if the worker's session may get the record that begins with `first`. An event that
  * the worker's release would misread stops the projection. The event is not parked, because another
  * release can read it. */
@@ -210,8 +231,7 @@ static bool projection_admits(struct ac_consumer_session *session, struct ac_que
 	for (struct ac_queued_event *pending = first;
 		pending != NULL && pending->event.offset == first->event.offset;
 		pending = TAILQ_NEXT(pending, in_shard)) {
-		if (!pending->park && !ac_readers_admit(&session->readers, session->consumer->entry,
-					      &pending->event, &pending->error)) {
+		if (!pending->park && !projection_reads(session, pending)) {
 			projection_count_failure(session->consumer, pending);
 			return false;
 		}
@@ -361,8 +381,12 @@ static void projection_pack(struct ac_consumer_session *session, struct pr_buffe
 	delivery.events.data = RT_MUST(malloc(session->flight_bytes + 1));
 	for (size_t i = 0; i < session->flight_count; i++) {
 		const struct ac_queued_event *pending = session->flight[i];
-		memcpy(delivery.events.data + delivery.events.len, pending->bytes, pending->size);
-		delivery.events.len += pending->size;
+		uint8_t *at = delivery.events.data + delivery.events.len;
+		at = projection_omits_personal(consumer)
+			     ? ac_personal_fields_omit(
+				       consumer->host->options.registry, pending->event, at)
+			     : rt_bytes_put(at, rt_bytes_of(pending->bytes, pending->size));
+		delivery.events.len = (size_t)(at - delivery.events.data);
 		if (pending->park) {
 			Troupe__Consumers__Park *park = &parks[delivery.n_park];
 			troupe__consumers__park__init(park);
@@ -513,6 +537,7 @@ static void projection_committed(
 	const bool delivered = session->flight_count > 0 || session->provisional;
 	session->uncommitted += session->flight_count;
 	consumer->parked = result->parked;
+	consumer->subscription.compacted = result->compacted;
 	consumer->projection.starting = false;
 	for (uint32_t i = 0; i < ac_consumer_shard_count(consumer); i++) {
 		const struct ac_consumer_shard *shard = &consumer->shards[i];

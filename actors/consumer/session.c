@@ -4,6 +4,7 @@
 #include "actors/consumer/front.h"
 #include "actors/consumer/relay.h"
 #include "actors/entity/reply.h"
+#include "actors/module/outlet_url.h"
 #include "persistence/record.h"
 #include "proto/buffer_fields.h"
 #include "runtime/base/clock.h"
@@ -325,6 +326,10 @@ bool ac_consumer_join(struct ac_consumer_waiter *waiter)
 		if (outlet == NULL || !ac_consumer_is_listed(outlet)) {
 			return ac_consumers_fail(call, TROUPE__CODE__CODE_NOT_FOUND,
 				"there is no outlet \"%s\"", waiter->name);
+		}
+		if (ac_outlet_is_shaped(outlet->subscription.outlet) && !join->maps) {
+			return ac_consumers_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
+				"the outlet needs a node of 0.22.0 or later");
 		}
 		join = ac_outlet_join_new(outlet->subscription.outlet, join);
 		troupe__consumers__join__free_unpacked(waiter->message, NULL);

@@ -1,8 +1,10 @@
-/* builtin_commands.c - dispatches the commands that every entity accepts, and handles two of them.
+/* builtin_commands.c - dispatches the commands that every entity accepts, and handles three of them.
  * import_command.c and deletion.c handle the others. */
 #include <stdio.h>
 
+#include "actors/call/content_hash.h"
 #include "actors/call/copy_command.h"
+#include "actors/call/inlet_calls.h"
 #include "actors/call/timer_calls.h"
 #include "actors/entity/entity.h"
 #include "actors/entity/reply.h"
@@ -135,6 +137,21 @@ static void effect_command_handle(struct ac_entity *entity, struct ac_call *call
 	ac_answer(host, call);
 }
 
+/* ---- "$Pin" stores nothing but its command id and content (actors/call/inlet_calls.h) ---- */
+
+static void pin_handle(struct ac_entity *entity, struct ac_call *call)
+{
+	struct ac_host *host = entity->shard->host;
+	const struct ac_key key = ac_key_of(entity->hash, call->in.command_id);
+	const struct ac_decision decision = {
+		.time_ms = ac_host_wall_ms(host), .content = ac_content_of_hash(&call->in, 0)};
+	const char *wrong = ac_decision_write(entity, call, &key, &decision);
+	if (wrong != NULL) {
+		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE, "%s", wrong);
+		ac_answer(host, call);
+	}
+}
+
 void ac_entity_handle_builtin(struct ac_entity *entity, struct ac_call *call)
 {
 	if (ac_import_is_command(call->in.name)) {
@@ -143,6 +160,8 @@ void ac_entity_handle_builtin(struct ac_entity *entity, struct ac_call *call)
 		copy_handle(entity, call);
 	} else if (ac_effect_is_command(call->in.name)) {
 		effect_command_handle(entity, call);
+	} else if (rt_bytes_is(call->in.name, AC_PIN_COMMAND)) {
+		pin_handle(entity, call);
 	} else {
 		ac_delete_command_handle(entity, call);
 	}

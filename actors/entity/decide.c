@@ -4,6 +4,7 @@
 
 #include "actors/call/content_hash.h"
 #include "actors/call/copy_command.h"
+#include "actors/call/inlet_calls.h"
 #include "actors/call/sweep_calls.h"
 #include "actors/call/timer_calls.h"
 #include "actors/call/together_calls.h"
@@ -100,8 +101,8 @@ static const char *evolve_all(struct ac_entity *entity, const struct ac_call *ca
 	return NULL;
 }
 
-/* Returns the command's `depends_on` in canonical form. The node has validated the text. */
-static struct rt_bytes depends_on(const struct ac_call *call, char text[PR_SHARD_OFFSETS_BYTES])
+struct rt_bytes ac_decision_depends_on(
+	const struct ac_call *call, char text[PR_SHARD_OFFSETS_BYTES])
 {
 	struct pr_shard_offsets places;
 	if (call->in.depends_on.size == 0) {
@@ -201,7 +202,7 @@ const char *ac_decision_write(struct ac_entity *entity, struct ac_call *call,
 		/* A record without events gets no metadata, because an erasure finds records only
 		 * by their events. */
 		.metadata = decision->event_count > 0 ? call->in.metadata : (struct rt_bytes){0},
-		.depends_on = depends_on(call, places),
+		.depends_on = ac_decision_depends_on(call, places),
 		.timers = decision->timers,
 		.boundary = decision_boundary(call, decision),
 		.catalog_mark = entity->proxy != NULL ? ac_catalog_mark_next(shard) : 0};
@@ -381,7 +382,8 @@ bool ac_entity_is_builtin_command(const struct ac_call *call)
 {
 	return call->in.kind == TROUPE__KIND__KIND_COMMAND &&
 	       (ac_copy_is_command(call->in.name) || ac_effect_is_command(call->in.name) ||
-		       ac_delete_is_command(call->in.name));
+		       ac_delete_is_command(call->in.name) ||
+		       rt_bytes_is(call->in.name, AC_PIN_COMMAND));
 }
 
 static void decision_make(struct ac_entity *entity, struct ac_call *call, const struct ac_key *key)
@@ -438,6 +440,11 @@ static bool decision_take_repeat(
 		call->id_is_new || (call->part != NULL && call->part->lookup == AC_PART_NEVER);
 	call->id_is_new = false;
 	enum ac_seen seen = looked ? AC_SEEN_NEVER : ac_dedupe_find(&shard->dedupe, key, &offset);
+	/* The filters cover only the window. */
+	if (!looked && seen == AC_SEEN_NEVER && shard->tail >= PS_DEDUPE_WINDOW &&
+		ps_id_is_lasting(key->id)) {
+		seen = AC_SEEN_PERHAPS;
+	}
 	if (seen != AC_SEEN_NEVER) {
 		ac_count(&shard->host->count.id_lookups, seen == AC_SEEN_PERHAPS);
 		ac_repeat_lookup(entity, call, offset);

@@ -16,6 +16,7 @@
 #define ACTORS_ENTITY_ENTITY_H
 
 #include "actors/entity/shard.h"
+#include "proto/shard_offsets.h"
 
 #define AC_WAITING_MAX 1024u
 
@@ -171,6 +172,9 @@ bool ac_decision_is_outdated(struct ac_call *call);
 /* Checks optimistic concurrency. Returns false, with the call failed as CONFLICT, if the call
  * expects a sequence number other than `seq`. */
 bool ac_decision_is_expected(struct ac_call *call, uint64_t seq);
+/* Returns the command's `depends_on` in canonical form. The node has validated the text. */
+struct rt_bytes ac_decision_depends_on(
+	const struct ac_call *call, char text[PR_SHARD_OFFSETS_BYTES]);
 uint64_t ac_decision_random(const struct ac_shard *shard, const struct ac_call *call);
 /* Runs the aggregate's `tags` function for the event, and sets the tags of `out`, allocated in the
  * arena. Returns NULL, or a description of the aggregate's defect. */
@@ -203,7 +207,7 @@ bool ac_entity_is_builtin_command(const struct ac_call *call);
 /* Writes the built-in command's record, or responds with an error. The caller has checked that the
  * command id is new and that the expected version matches. */
 void ac_entity_handle_builtin(struct ac_entity *entity, struct ac_call *call);
-/* Like ac_entity_handle_builtin, for the two import commands (import_command.c). */
+/* Like ac_entity_handle_builtin, for the import commands (import_command.c). */
 void ac_import_command_handle(struct ac_entity *entity, struct ac_call *call);
 
 /* ---- deletion.c ---- */

@@ -232,6 +232,11 @@ static bool import_write(struct importing *all)
 		.kind = PS_KIND_COMMAND,
 		.pid = ac_entity_pid(entity),
 		.answer = rt_bytes_of(now, sizeof(now))};
+	char places[PR_SHARD_OFFSETS_BYTES];
+	head.depends_on = ac_decision_depends_on(call, places);
+	if (rt_bytes_is(call->in.name, AC_RETRACT_COMMAND)) {
+		snprintf(by, sizeof(by), AC_RETRACT_BY);
+	}
 	for (uint32_t i = 0; i < all->record_count; i++) {
 		const struct import_record *record = &all->records[i];
 		head.by = rt_bytes_str(record->boundary == PS_BOUNDARY_BEGINS ? carry_by : by);

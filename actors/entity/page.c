@@ -6,6 +6,7 @@
 
 #include "actors/call/copy_command.h"
 #include "actors/call/sweep_calls.h"
+#include "actors/catalog/declared.h"
 #include "persistence/sweep/patch.h"
 #include "persistence/together.h"
 #include "proto/event_page.h"
@@ -52,11 +53,25 @@ static void page_put(struct ac_page *page, const struct pr_event *event)
 	page->count++;
 }
 
+/* Returns the version to which the node upcasts the event when it prints it, or 0. */
+static uint32_t page_data_version(const struct ac_codec *codec, const struct pr_event *event)
+{
+	const struct ac_type *type = ac_codec_is_json(event->payload)
+					     ? NULL
+					     : ac_registry_known(codec->registry, event->type);
+	const int index = type != NULL && ac_type_declaration(type) == NULL
+				  ? ac_type_event(type, event->manifest)
+				  : -1;
+	const uint32_t version = index >= 0 ? ac_type_aggregate(type)->events[index].version : 0;
+	return version > event->version ? version : 0;
+}
+
 static void put_json(struct ac_page *page, struct ac_codec *codec, struct pr_event *event,
 	const struct ps_event *stored)
 {
 	struct pr_buffer text = {0};
 	codec->id = event->id;
+	event->data_version = page_data_version(codec, event);
 	ac_page_event_json(codec, event->type, stored, &text);
 	event->payload = rt_bytes_of(text.data, text.size);
 	page_put(page, event);

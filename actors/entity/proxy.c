@@ -301,6 +301,17 @@ static void proxy_take_own(struct ac_proxy *proxy)
 	}
 }
 
+void ac_proxy_retract(struct ac_proxy *proxy, uint64_t seq)
+{
+	ac_proxy_unassign(proxy);
+	proxy->seq = proxy->entity->seq = seq;
+	if (proxy_passes(proxy, proxy->calls.first)) {
+		proxy_take_own(proxy);
+	} else {
+		ac_proxy_answer(proxy, ac_calls_take(&proxy->calls), true);
+	}
+}
+
 static void proxy_step(struct ac_proxy *proxy)
 {
 	uint64_t now_ms = rt_thread_now_ms(proxy->shard->host->thread);
@@ -320,7 +331,8 @@ static void proxy_step(struct ac_proxy *proxy)
 	bool own = ac_entity_is_builtin_command(proxy->calls.first);
 	if (proxy->outrun && !own) {
 		ac_proxy_restart_state(proxy);
-	} else if (proxy->whole && !proxy->is_standby && proxy_passes(proxy, proxy->calls.first)) {
+	} else if (proxy->whole && !proxy->is_standby && proxy->trial == NULL &&
+		   proxy_passes(proxy, proxy->calls.first)) {
 		(own ? proxy_take_own : ac_proxy_ask)(proxy);
 	} else if (proxy->whole) {
 		ac_proxy_answer(proxy, ac_calls_take(&proxy->calls), true);

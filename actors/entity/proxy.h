@@ -66,6 +66,8 @@ struct ac_proxy {
 	/* If the proxy serves a single read and not an entity: the first event to replay; 0 for
 	 * all. */
 	uint64_t from_seq;
+	/* If set, the single read only replays the history and these events. */
+	const struct ac_import_trial *trial;
 
 	enum ac_proxy_phase phase;
 	/* link in the list of its phase in struct ac_proxies, unless the proxy is idle */
@@ -171,6 +173,9 @@ bool ac_proxy_signature(
  * BAD_REQUEST as a business refusal, so it gets UNAVAILABLE instead, and retries. */
 void ac_proxy_answer_malformed(struct ac_proxy *proxy, struct ac_call *call);
 
+/* Handles the first waiting call, a "$Retract", for an entity whose last event is `seq`. It needs
+ * no replay, so it also works if no worker can read the history. */
+void ac_proxy_retract(struct ac_proxy *proxy, uint64_t seq);
 /* Responds to all calls, because the entity is deleted. */
 void ac_proxy_answer_deleted(struct ac_proxy *proxy, const struct ac_deleted *deleted);
 

@@ -385,7 +385,8 @@ static void result_broken(struct ac_proxy *proxy, struct rt_bytes said)
 	uint8_t pid[PS_PID_MAX];
 	result_text(said, why, sizeof(why));
 	ac_proxy_unask(proxy);
-	if (proxy->calls.count > 0 && !ac_hold_is_trial(proxy->calls.first)) {
+	if (proxy->calls.count > 0 && !ac_hold_is_trial(proxy->calls.first) &&
+		proxy->trial == NULL) {
 		ac_session_unfit(
 			proxy->assignment.session, ac_call_pid(proxy->calls.first, pid), why);
 	}

@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "actors/call/operations.h"
 #include "actors/call/together_calls.h"
 #include "actors/catalog/shapes.h"
 #include "actors/entity/carry.h"
@@ -153,7 +154,7 @@ static bool turn_may_have(const struct ac_proxy *proxy, const struct ac_call *ca
 		       (call->firing == NULL || !call->firing->over) &&
 		       (call->in.expected == 0 || (!moving && call->in.expected - 1 == proxy->seq));
 	}
-	return !proxy->is_standby && proxy->seq > 0 &&
+	return !proxy->is_standby && proxy->trial == NULL && proxy->seq > 0 &&
 	       (proxy->upto_seq == UINT64_MAX || proxy->upto_seq == proxy->seq);
 }
 
@@ -474,6 +475,9 @@ static void history_page_read(struct ac_read *read)
 			ac_deletion_note(proxy->entity, &deleted);
 		}
 		ac_proxy_answer_deleted(proxy, &deleted);
+	} else if (proxy->calls.first->operation == AC_OP_RETRACT && proxy->entity != NULL &&
+		   !proxy->begun && ac_read_last_seq(read) >= proxy->entity->seq) {
+		ac_proxy_retract(proxy, ac_read_last_seq(read));
 	} else if (!ac_catalog_mark_is_reached(proxy->shard)) {
 		/* During the read, this node, if it is a follower, may have received records that
 		 * were written by a release which its copy of the catalog does not have yet. */
@@ -543,6 +547,7 @@ void ac_proxy_read(struct ac_proxy *proxy)
 	history->read.load.from_seq = from_seq != 0 ? from_seq : 1;
 	history->read.load.want_snapshot = restores;
 	history->read.cached = place;
+	history->read.trial = proxy->trial;
 	ac_read_start(&history->read, proxy->shard->host);
 }
 

@@ -93,7 +93,9 @@ void ac_proxy_misread(struct ac_proxy *proxy, struct rt_bytes pid, const struct 
 	snprintf(need->why, sizeof(need->why), "%.*s", (int)text.size, text.data);
 	pr_buffer_clear(&text);
 	snprintf(unfit, sizeof(unfit), "it does not read %s", what);
-	ac_session_unfit(proxy->assignment.session, pid, unfit);
+	if (proxy->trial == NULL) {
+		ac_session_unfit(proxy->assignment.session, pid, unfit);
+	}
 	proxy->replays = false; /* The next worker may be able to use the snapshot. */
 	ac_proxy_unassign(proxy);
 }

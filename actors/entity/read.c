@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "actors/call/copy_command.h"
 #include "persistence/index/ids.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/container.h"
@@ -188,6 +189,7 @@ static bool read_take_last(struct ac_read *read, uint64_t offset, struct rt_byte
 	read->last_seq = record.first_seq + record.event_count - 1;
 	if (record.boundary == PS_BOUNDARY_ENDS) {
 		read->deleted = (struct ac_deleted){record.time_ms, read->last_seq, offset};
+		read->is_retracted = rt_bytes_is(record.by, AC_RETRACT_BY);
 	}
 	return true;
 }
@@ -280,6 +282,9 @@ static void read_work(struct ps_job *job, struct ps_store *store)
 {
 	struct ac_read *read = (struct ac_read *)job;
 	struct ps_state cached;
+	if (read->skips_store) {
+		return;
+	}
 	if (ac_state_place_read(&read->cached, read->load.pid, &cached)) {
 		ac_read_take_cached(read, &cached);
 		return;
@@ -321,6 +326,7 @@ static void read_refused(struct rt_thread *thread, struct rt_post *post)
 
 void ac_read_start(struct ac_read *read, struct ac_host *host)
 {
+	read->skips_store = read->trial != NULL && read->trial->is_whole;
 	read->load.job.work = read_work;
 	read->load.job.done = read_finish;
 	rt_err err = ac_host_read(host, &read->load.job);
@@ -364,6 +370,14 @@ bool ac_read_next(const struct ac_read *read, size_t *cursor, uint64_t *out_offs
 	if (at < read->tail_read) {
 		*out_offset = read->tail[at];
 		*out_record = read->tail_records[at];
+		return true;
+	}
+	at -= read->tail_read;
+	/* Events after a gap are not tried out. The import itself refuses them. */
+	if (read->trial != NULL && !read->load.more && at < read->trial->count &&
+		(read->skips_store || read->trial->first_seq <= ac_read_last_seq(read) + 1)) {
+		*out_offset = 0;
+		*out_record = read->trial->records[at];
 		return true;
 	}
 	return false;

@@ -12,6 +12,7 @@
 #define ACTORS_ENTITY_READ_H
 
 #include "actors/entity/entity.h"
+#include "actors/entity/import_trial.h"
 #include "persistence/sweep/patch.h"
 
 struct ac_read {
@@ -46,6 +47,10 @@ struct ac_read {
 	struct ac_state_place cached;
 	bool is_cached;
 	uint32_t cached_events;
+	/* Records that follow the stored ones, or NULL. Only the shard's thread reads them. */
+	const struct ac_import_trial *trial;
+	bool skips_store;  /* the trial's records are the whole history */
+	bool is_retracted; /* the tombstone in `deleted` is that of "$Retract" */
 	void (*done)(struct ac_read *read);
 };
 
@@ -53,6 +58,12 @@ struct ac_read {
  * `pid`. */
 void ac_read_init(
 	struct ac_read *read, const struct ac_shard *shard, struct rt_bytes pid, uint64_t hash);
+/* Returns the entity's last sequence number. Call it once a page has been read. */
+static inline uint64_t ac_read_last_seq(const struct ac_read *read)
+{
+	const uint64_t restored = read->load.has_snapshot ? read->load.snapshot.seq : 0;
+	return read->last_seq > restored ? read->last_seq : restored;
+}
 /* Makes a cached state, which is malloc'd, the read's only page. */
 void ac_read_take_cached(struct ac_read *read, const struct ps_state *state);
 /* Starts reading the page that begins at load.from_seq. `done` then runs on the shard's thread. Any

@@ -226,6 +226,7 @@ struct ac_shard {
 	struct ac_state_cache states;
 	/* Reads and long polls of single entities that are in progress. */
 	struct ac_waiters waiters;
+	LIST_HEAD(, ac_import_trial) trials; /* those that are incomplete (import_trial.h) */
 	struct ac_offset_waits offset_waits; /* reads that wait for an offset to be committed */
 };
 

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "actors/call/operations.h"
 #include "actors/entity/entity.h"
 #include "actors/entity/hold.h"
 #include "actors/entity/page.h"
@@ -40,7 +41,9 @@ struct ac_waiter {
 	LIST_ENTRY(ac_waiter) place;
 	/* These fields are for KIND_STATE and KIND_QUERY. */
 	void *state;
-	struct ac_proxy *proxy; /* replaces `state` for an aggregate that runs in workers */
+	struct ac_proxy *proxy;        /* replaces `state` for an aggregate that runs in workers */
+	struct ac_import_trial *trial; /* the events to try out, or NULL */
+	bool checks_imported;          /* the call asks whether an import may replace the entity */
 	uint64_t seq;
 	uint64_t at_time_ms; /* the time of a past state to read; 0 once upto_seq is known */
 	/* time of the first event that the search for at_time_ms saw; for its error message */
@@ -87,6 +90,7 @@ static struct ac_call *stream_end(struct ac_waiter *waiter)
 	ac_page_done(&waiter->page);
 	clear_state(waiter);
 	ac_proxy_free(waiter->proxy);
+	ac_import_trial_free(waiter->trial);
 	free(waiter);
 	return call;
 }
@@ -230,6 +234,7 @@ void ac_stream_drop(struct ac_shard *shard, struct ac_calls *dropped)
 			ac_calls_add(dropped, stream_end(waiter));
 		}
 	}
+	ac_import_trials_drop(shard);
 }
 
 void ac_stream_cut(struct ac_shard *shard, const char *why)
@@ -379,7 +384,7 @@ static void state_read(struct ac_waiter *waiter)
 	} else if (waiter->call->in.kind == TROUPE__KIND__KIND_QUERY) {
 		answer_query(waiter);
 	} else if (!ac_stream_has_state(waiter->call, waiter->seq, waiter->upto_seq) ||
-		   ac_hold_is_trial(waiter->call)) {
+		   ac_hold_is_trial(waiter->call) || waiter->trial != NULL) {
 		stream_finish(waiter);
 	} else {
 		answer_state(waiter);
@@ -430,6 +435,30 @@ static void time_read(struct ac_waiter *waiter)
 	}
 }
 
+static void stream_check_imported(struct ac_waiter *waiter)
+{
+	struct ac_read *read = &waiter->read;
+	const char *why = NULL;
+	struct ps_record record;
+	struct rt_bytes bytes;
+	uint64_t offset;
+	for (size_t cursor = 0; why == NULL && ac_read_next(read, &cursor, &offset, &bytes);) {
+		const bool is_valid = ps_record_decode(bytes, &record) == RT_OK;
+		why = is_valid ? ac_import_forbids_replacing(&record) : "a record cannot be read";
+		if (is_valid && record.first_seq + record.event_count > waiter->seq + 1) {
+			waiter->seq = record.first_seq + record.event_count - 1;
+		}
+	}
+	if (why != NULL) {
+		stream_fail(waiter, TROUPE__CODE__CODE_REFUSED, why);
+	} else if (read->load.more) {
+		ac_read_from(read, waiter->shard->host, read->load.next_seq);
+	} else {
+		waiter->call->out.seq = waiter->seq;
+		stream_finish(waiter);
+	}
+}
+
 static void stream_page_read(struct ac_read *read)
 {
 	struct ac_waiter *waiter = (struct ac_waiter *)read;
@@ -439,12 +468,16 @@ static void stream_page_read(struct ac_read *read)
 	if (read->load.err != RT_OK) {
 		waiter->call->out.retry_after_ms = 100;
 		stream_fail(waiter, TROUPE__CODE__CODE_UNAVAILABLE, read->load.info.text);
+	} else if (waiter->checks_imported && read->is_retracted) {
+		stream_fail(waiter, TROUPE__CODE__CODE_CONFLICT, "no sweep has freed its id yet");
 	} else if (read->deleted.time_ms != 0) {
 		ac_deletion_fail(waiter->call, &read->deleted);
 		/* Return the tombstone's offset, because a process manager that waits for this
 		 * entity's events stores that offset as a cause of the wait's outcome. */
 		waiter->call->out.offset = read->deleted.offset;
 		stream_finish(waiter);
+	} else if (waiter->checks_imported) {
+		stream_check_imported(waiter);
 	} else if (waiter->at_time_ms != 0) {
 		time_read(waiter);
 	} else if (waiter->call->in.kind == TROUPE__KIND__KIND_EVENTS) {
@@ -466,6 +499,7 @@ static void stream_ask_worker(struct ac_waiter *waiter)
 	waiter->proxy = ac_proxy_new(waiter->shard, NULL);
 	waiter->proxy->done = stream_worker_answered;
 	waiter->proxy->arg = waiter;
+	waiter->proxy->trial = waiter->trial;
 	waiter->proxy->upto_seq = waiter->upto_seq;
 	waiter->proxy->from_seq = waiter->from_seq;
 	ac_proxy_add(waiter->proxy, waiter->call);
@@ -483,13 +517,14 @@ static void stream_start(struct ac_waiter *waiter)
 	waiter->term = shard->term;
 	waiter->resets = shard->resets;
 	ac_read_done(&waiter->read);
-	bool events = call->in.kind == TROUPE__KIND__KIND_EVENTS;
+	bool events = call->in.kind == TROUPE__KIND__KIND_EVENTS || waiter->checks_imported;
 	if (!events && waiter->state == NULL && waiter->at_time_ms == 0) {
 		stream_ask_worker(waiter);
 		return;
 	}
 	ac_read_init(&waiter->read, shard, ac_call_pid(call, at), call->hash);
 	waiter->read.done = stream_page_read;
+	waiter->read.trial = waiter->trial;
 	waiter->read.load.from_seq = waiter->from_seq != 0 ? waiter->from_seq : 1;
 	waiter->read.load.upto_seq = waiter->upto_seq;
 	waiter->read.newest_count = waiter->backwards ? waiter->page.limit : 0;
@@ -564,6 +599,17 @@ static const char *stream_read_request(struct ac_waiter *waiter)
 	}
 }
 
+static void stream_start_trial(struct ac_waiter *waiter)
+{
+	waiter->checks_imported = waiter->call->in.payload.size == 0;
+	waiter->from_seq = waiter->checks_imported;
+	if (!waiter->checks_imported) {
+		waiter->trial = ac_import_trial_take(waiter->shard, waiter->call);
+		make_state(waiter);
+	}
+	(waiter->checks_imported || waiter->trial != NULL ? stream_start : stream_finish)(waiter);
+}
+
 void ac_stream_call(struct ac_shard *shard, const struct ac_type *type, struct ac_call *call)
 {
 	struct ac_waiter *waiter = RT_MUST(calloc(1, sizeof(*waiter)));
@@ -575,6 +621,10 @@ void ac_stream_call(struct ac_shard *shard, const struct ac_type *type, struct a
 	rt_timer_init(&waiter->timer, stream_time_is_up);
 	waiter->stale = !shard->leading;
 	LIST_INSERT_HEAD(&shard->waiters, waiter, place);
+	if (call->operation == AC_OP_IMPORT_TRIAL) {
+		stream_start_trial(waiter);
+		return;
+	}
 	const char *wrong = stream_read_request(waiter);
 	if (wrong != NULL) {
 		stream_fail(waiter, TROUPE__CODE__CODE_BAD_REQUEST, wrong);

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "actors/module/plans.h"
+#include "proto/wire.h"
 #include "runtime/base/text.h"
 
 #define KAFKA       "kafka://"
@@ -16,6 +17,24 @@ bool ac_outlet_url_is_kafka(const char *text)
 {
 	return rt_text_begins(rt_bytes_str(text), KAFKA) ||
 	       rt_text_begins(rt_bytes_str(text), KAFKA_TLS);
+}
+
+bool ac_outlet_is_shaped(const Troupe__Consumers__Outlet *outlet)
+{
+	return outlet->single || outlet->skip_imported || outlet->without_personal ||
+	       outlet->mapper[0] != '\0' ||
+	       (ac_outlet_url_is_kafka(outlet->url) && strstr(outlet->url, AC_OUTLET_TYPE) != NULL);
+}
+
+bool ac_outlet_topic(const char *pattern, struct rt_bytes type, char out[AC_OUTLET_TOPIC_MAX + 1])
+{
+	const char *mark = strstr(pattern, AC_OUTLET_TYPE);
+	const int size = mark == NULL ? snprintf(out, AC_OUTLET_TOPIC_MAX + 1, "%s", pattern)
+				      : snprintf(out, AC_OUTLET_TOPIC_MAX + 1, "%.*s%.*s%s",
+						(int)(mark - pattern), pattern, RT_BYTES_ARG(type),
+						mark + strlen(AC_OUTLET_TYPE));
+	return size > 0 && strspn(out, TOPIC_CHARS) == (size_t)size && strcmp(out, ".") != 0 &&
+	       strcmp(out, "..") != 0;
 }
 
 /* Adds a Kafka broker to url->hosts. Its address is validated like the host in an effect's URL. */
@@ -53,8 +72,9 @@ static rt_err outlet_url_read_kafka(
 	} while (*at == ',' && *++at != '/');
 	const char *topic = *at == '/' ? at + 1 : at;
 	const size_t size = strlen(topic);
-	if (size == 0 || size > AC_OUTLET_TOPIC_MAX || strspn(topic, TOPIC_CHARS) != size ||
-		strcmp(topic, ".") == 0 || strcmp(topic, "..") == 0) {
+	char longest[PR_TYPE_MAX];
+	memset(longest, 'a', sizeof(longest));
+	if (!ac_outlet_topic(topic, rt_bytes_of(longest, sizeof(longest)), out->topic)) {
 		return rt_errinfo_set(info, RT_E_INVAL,
 			"url: expected kafka://HOST:PORT/TOPIC, with a topic of up to %u letters, "
 			"digits, dots, hyphens and underscores",

@@ -86,7 +86,9 @@ static bool describe_is_fired(const struct ac_plan *plan, const struct ps_record
 static bool describe_is_waste(
 	const struct ac_plan *plan, uint64_t offset, const struct ps_record *record)
 {
-	return record->event_count == 0 &&
+	const bool lasts = ps_id_is_lasting(record->command_id) &&
+			   record->time_ms + AC_TOMBSTONE_MS > plan->now_ms;
+	return record->event_count == 0 && !lasts &&
 	       (record->command_id.size == 0 || offset + PS_DEDUPE_WINDOW <= plan->upto ||
 		       describe_is_fired(plan, record) ||
 		       ac_plan_is_old_step(plan, offset, record));

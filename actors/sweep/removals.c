@@ -6,6 +6,7 @@
 #include <stdio.h>
 
 #include "actors/call/call.h"
+#include "actors/call/copy_command.h"
 #include "actors/call/owners.h"
 #include "actors/sweep/plan.h"
 #include "persistence/sweep/patch.h"
@@ -237,6 +238,8 @@ void ac_removals_add_events(
 	}
 	if (is_tombstone) {
 		removals_raise(plan, TROUPE__REMOVALS__LOSS__LOSS_TOMBSTONE, record->pid, offset);
+	}
+	if (is_tombstone && !rt_bytes_is(record->by, AC_RETRACT_BY)) {
 		removals_add_deleted(plan, ac_id_hash(record->pid), offset);
 	}
 }

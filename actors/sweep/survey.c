@@ -85,6 +85,9 @@ static bool survey_frees_id(
 	if (ac_plan_is_unread_notice(plan, offset, tombstone->pid, false)) {
 		return false;
 	}
+	if (rt_bytes_is(tombstone->by, AC_RETRACT_BY)) {
+		return true; /* An import waits to write the entity again. */
+	}
 	if (rt_bytes_is(tombstone->by, AC_RETENTION_BY) &&
 		(is_old || (plan->logs && !ac_plan_is_unread_notice(
 						  plan, offset, tombstone->pid, true)))) {
@@ -201,6 +204,7 @@ static rt_err survey_note_events(
 {
 	const Troupe__Sweeps__Rule *rule = survey_rule_of(plan, type);
 	const bool is_owner = record->boundary == PS_BOUNDARY_ENDS && offset == plan->upto &&
+			      !rt_bytes_is(record->by, AC_RETRACT_BY) &&
 			      ac_removals_note_owner(plan, offset, record->pid);
 	if ((rule == NULL && record->boundary != PS_BOUNDARY_ENDS) || plan->request->n_owners > 0 ||
 		!survey_includes(plan, record->pid)) {

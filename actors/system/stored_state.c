@@ -3,6 +3,7 @@
 #include "actors/system/stored_state.h"
 
 #include "actors/access/access.h"
+#include "actors/call/inlet_calls.h"
 #include "actors/call/sweep_calls.h"
 #include "actors/call/timer_calls.h"
 #include "actors/catalog/catalog.h"
@@ -48,6 +49,7 @@ const struct ac_stored_kind ac_stored_kinds[] = {
 	KIND(SHARD, AC_RUNS_PID, ADJUSTS, WHEN_ENDED, NAMES),
 	KIND(SHARD, PS_TOGETHER_PID, KEEPS, WHEN_ENDED, NAMES),
 	KIND(SHARD, AC_CONSUMERS_TYPE "|*", KEEPS, WHEN_ENDED, NOTHING),
+	KIND(SHARD, AC_INLETS_TYPE "|*", KEEPS, WHEN_ENDED, NAMES),
 	KIND(SHARD, AC_REMOVAL_LOG_PID, KEEPS, WHEN_ENDED, NOTHING),
 	KIND(SHARD, "*", KEEPS, BY_RULE, CHANGES),
 
@@ -58,6 +60,7 @@ const struct ac_stored_kind ac_stored_kinds[] = {
 	KIND(ROW, PS_TOGETHER_QUEUE, KEEPS, WHEN_ENDED, NAMES),
 	KIND(ROW, AC_RUNS_TYPE "*", ADJUSTS, WHEN_ENDED, NAMES),
 	KIND(ROW, "$positions", KEEPS, WHEN_ENDED, NOTHING),
+	KIND(ROW, AC_INLETS_TYPE, KEEPS, WHEN_ENDED, NAMES),
 	KIND(ROW, AC_REMOVAL_LOG_QUEUE, KEEPS, KEEPS, NOTHING),
 	KIND(ROW, "*", ADJUSTS, WHEN_ENDED, NAMES),
 

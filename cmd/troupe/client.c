@@ -272,6 +272,17 @@ enum tr_exit tr_client_fetch(const struct tr_options *options, struct troupe_cli
 	return code;
 }
 
+enum tr_exit tr_client_has_feature(
+	const struct tr_options *options, enum ac_feature feature, bool *out)
+{
+	json_t *status;
+	const enum tr_exit code = tr_client_fetch(options, NULL, &tr_status_call, &status);
+	*out = cmd_count_of(json_object_get(status, PR_FIELD(features)), PR_FIELD(level)) >=
+	       ac_feature_level(feature);
+	json_decref(status);
+	return code;
+}
+
 json_t *tr_client_try(const struct tr_options *options, const struct troupe_call *call)
 {
 	struct troupe_answer answer = {0};

@@ -11,6 +11,7 @@
 #include <jansson.h>
 #include <troupe/client.h>
 
+#include "actors/catalog/features.h"
 #include "cmd/troupe/options.h"
 #include "proto/event_page.h"
 #include "proto/json.h"
@@ -52,6 +53,9 @@ enum tr_exit tr_client_call_once(const struct tr_options *options, const struct 
  * is not JSON. */
 enum tr_exit tr_client_fetch(const struct tr_options *options, struct troupe_client *client,
 	const struct troupe_call *call, json_t **out);
+/* Asks the node whether a feature is on, before a request that older nodes would misread. */
+enum tr_exit tr_client_has_feature(
+	const struct tr_options *options, enum ac_feature feature, bool *out);
 /* Makes one call whose failure is acceptable. Returns the parsed JSON response, which the caller
  * releases, or NULL without reporting the failed call. */
 json_t *tr_client_try(const struct tr_options *options, const struct troupe_call *call);

@@ -90,6 +90,38 @@ const struct tr_command tr_commands[] = {
 		"troupe outlet take-over orders\n", 1, 1, TR_FLAG_CLIENT | TR_FLAG_JSON, tr_outlet},
 	{"outlet remove", "NAME", "stop an outlet and forget its position", "",
 		"troupe outlet remove orders\n", 1, 1, TR_FLAG_CLIENT | TR_FLAG_JSON, tr_outlet},
+	{"inlet add", "NAME", "make commands of messages from Kafka or of webhooks",
+		"Each message takes effect once, in the order of its key. For Kafka, the nodes'\n"
+		"--effects-allow must list all brokers. For webhooks, their --inlet-secrets must\n"
+		"have the inlet's secret. Adding an inlet again changes its rules.\n",
+		"troupe inlet add orders --from kafka://broker:9092/orders --map rules.json\n"
+		"troupe inlet add stripe --from webhook:stripe --mapper payments --type order\n",
+		1, 1, TR_FLAG_CLIENT | TR_FLAG_INLET | TR_FLAG_JSON, tr_inlet_add},
+	{"inlet list", "", "list the inlets with their state and lag",
+		"DONE counts the messages since shard 0 last changed leader.\n",
+		"troupe inlet list\n", 0, 0, TR_FLAG_CLIENT | TR_FLAG_JSON | TR_FLAG_WATCH,
+		tr_inlet},
+	{"inlet status", "NAME", "show an inlet's settings, node and position", "",
+		"troupe inlet status orders\n", 1, 1, TR_FLAG_CLIENT | TR_FLAG_JSON | TR_FLAG_WATCH,
+		tr_inlet},
+	{"inlet pause", "NAME", "take no messages until the inlet is resumed", "",
+		"troupe inlet pause orders\n", 1, 1, TR_FLAG_CLIENT | TR_FLAG_JSON, tr_inlet},
+	{"inlet resume", "NAME", "resume a paused inlet", "", "troupe inlet resume orders\n", 1, 1,
+		TR_FLAG_CLIENT | TR_FLAG_JSON, tr_inlet},
+	{"inlet parked", "NAME", "list the messages that became no command",
+		"With --json, each has its key, value and headers.\n",
+		"troupe inlet parked orders\n", 1, 1, TR_FLAG_CLIENT | TR_FLAG_JSON,
+		tr_inlet_parked},
+	{"inlet redrive", "NAME [MESSAGE]", "handle parked messages again", "",
+		"troupe inlet redrive orders --all\n", 1, 2,
+		TR_FLAG_CLIENT | TR_FLAG_MESSAGES | TR_FLAG_JSON, tr_inlet},
+	{"inlet drop", "NAME [MESSAGE]", "discard parked messages", "",
+		"troupe inlet drop orders 3:17\n", 1, 2,
+		TR_FLAG_CLIENT | TR_FLAG_MESSAGES | TR_FLAG_JSON, tr_inlet},
+	{"inlet skip", "NAME", "go on without the messages that the topic has lost", "",
+		"troupe inlet skip orders\n", 1, 1, TR_FLAG_CLIENT | TR_FLAG_JSON, tr_inlet},
+	{"inlet remove", "NAME", "stop an inlet and forget its position", "",
+		"troupe inlet remove orders\n", 1, 1, TR_FLAG_CLIENT | TR_FLAG_JSON, tr_inlet},
 	{"init", "python|typescript", "write a small project with tests",
 		"Writes into the current directory. It overwrites no file, and only adds to an\n"
 		"existing package.json.\n",
@@ -568,7 +600,7 @@ const struct tr_command tr_commands[] = {
 		"use troupe restore DIR --data OTHER instead.\n",
 		"troupe standby promote ./standby\n", 1, 1,
 		TR_FLAG_PROMOTE | TR_FLAG_DECRYPT | TR_FLAG_JSON, tr_standby_promote},
-	{"import", "[FILE]", "import a history of events from JSON lines or CSV",
+	{"import", "[FILE]", "import a history of events from JSON or CSV",
 		"Reads what `troupe feed` prints, or the same columns as CSV: type, id, seq,\n"
 		"event, version, data, timeMs or time, tags, metadata, traceparent. Without\n"
 		"FILE, reads standard input. Writes nothing unless every line is valid, and\n"

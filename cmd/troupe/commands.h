@@ -37,6 +37,10 @@ enum tr_exit tr_process_cancel(const struct tr_options *options);
 enum tr_exit tr_outlet_add(const struct tr_options *options);
 /* Runs any other subcommand of `outlet`. */
 enum tr_exit tr_outlet(const struct tr_options *options);
+enum tr_exit tr_inlet_add(const struct tr_options *options);
+enum tr_exit tr_inlet_parked(const struct tr_options *options);
+/* Runs any other subcommand of `inlet`. */
+enum tr_exit tr_inlet(const struct tr_options *options);
 /* Runs `consumer` list or status. */
 enum tr_exit tr_consumer_show(const struct tr_options *options);
 /* Runs `consumer` pause, resume, skip or remove. */

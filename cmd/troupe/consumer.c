@@ -15,7 +15,7 @@ static const struct tr_column consumer_columns[] = {{"CONSUMER", 0, 0}, {"KIND",
 	{"WAITING", 0, TR_COLUMN_RIGHT}, {"LAG", 0, TR_COLUMN_RIGHT},
 	{"PARKED", 0, TR_COLUMN_RIGHT | TR_COLUMN_SPARE}, {"RUNS IN", 0, TR_COLUMN_SPARE}, {0}};
 
-/* Returns "process", "projection", "subscription" or "outlet". */
+/* Returns "process", "projection", "subscription", "outlet" or "inlet". */
 static const char *consumer_kind(const json_t *consumer)
 {
 	return cmd_text_is(consumer, PR_FIELD(database), "subscription")
@@ -44,6 +44,8 @@ static void consumer_add_row(struct tr_table *table, const json_t *one, bool det
 	tr_table_style(table, cmd_count_of(one, PR_FIELD(parked)) > 0 ? TR_RED : TR_PLAIN);
 	if (cmd_text_is(one, PR_FIELD(runsIn), "node")) {
 		tr_table_text(table, "this node");
+	} else if (cmd_text_is(one, PR_FIELD(kind), "inlet")) {
+		tr_table_text(table, cmd_text_of(one, PR_FIELD(instance)));
 	} else {
 		tr_table_cell(table, "%zu %s%s", owners, outlet ? "node" : "worker",
 			owners == 1 ? "" : "s");
@@ -82,14 +84,22 @@ static bool consumer_is(const json_t *one, const char *word)
 	return cmd_text_is(one, PR_FIELD(name), has_kind ? word + size + 1 : word);
 }
 
+static const json_t *consumers_with_inlets(const json_t *status)
+{
+	json_t *consumers = json_object_get(status, PR_FIELD(consumers));
+	(void)json_array_extend(consumers, json_object_get(status, PR_FIELD(inlets)));
+	return consumers;
+}
+
 /* Shows the consumers that `word` names with their details, or all consumers if it is NULL. */
 static enum tr_exit consumers_show(const struct tr_options *options, const char *word)
 {
 	struct tr_table table = {.columns = consumer_columns, .noun = "consumers"};
 	json_t *status, *one;
 	enum tr_exit code = tr_client_fetch(options, NULL, &tr_status_call, &status);
+	const json_t *consumers = consumers_with_inlets(status);
 	size_t i, shown = 0;
-	json_array_foreach(json_object_get(status, PR_FIELD(consumers)), i, one)
+	json_array_foreach(consumers, i, one)
 	{
 		if (word != NULL && !consumer_is(one, word)) {
 			continue;
@@ -136,8 +146,9 @@ static enum tr_exit consumer_add_kinds(
 {
 	json_t *list, *one;
 	const enum tr_exit code = tr_client_fetch(options, NULL, call, &list);
+	const json_t *consumers = consumers_with_inlets(list);
 	size_t i;
-	json_array_foreach(json_object_get(list, PR_FIELD(consumers)), i, one)
+	json_array_foreach(consumers, i, one)
 	{
 		if (consumer_is(one, options->words[0]) &&
 			!cmd_text_is(one, PR_FIELD(runsIn), "worker")) {

@@ -9,7 +9,7 @@
 
 #include "cmd/troupe/options.h"
 
-#define TR_FLAGS_MAX 192u
+#define TR_FLAGS_MAX 256u
 
 enum tr_flag_kind {
 	TR_TEXT,

@@ -15,7 +15,7 @@ static const struct help_section {
 } help_sections[] = {
 	{"Development", {"init", "dev", "generate"}},
 	{"Entities", {"send", "query", "events", "state", "entities", "types", "describe"}},
-	{"Event feeds and their consumers", {"feed", "queue", "consumer", "outlet"}},
+	{"Event feeds and their consumers", {"feed", "queue", "consumer", "outlet", "inlet"}},
 	{"Projections and their views", {"view", "projection"}},
 	{"Process managers (sagas)", {"process"}},
 	{"Timers, schedules and effects (outbox)", {"timers", "schedule", "effects"}},

@@ -116,10 +116,10 @@ struct tr_options {
 	} queue;
 	struct {
 		struct tr_texts types, events;
-		const char *start;
+		const char *start, *mapper, *outcomes;
 		uint64_t batch;
-		bool cloudevents;
-	} outlet;
+		bool cloudevents, single, skip_imported, without_personal, check;
+	} outlet; /* also for inlets */
 	struct {
 		bool shards, cancel, accept_loss;
 		uint64_t replication, moves_max, wait_ms, dead_after_s;
@@ -172,9 +172,10 @@ struct tr_options {
 		bool now, find;
 	} sweep;
 	struct {
-		const char *time_zone;
-		bool react, renumber, revive;
+		const char *time_zone, *data_time_zone, *seq_from;
+		bool react, renumber, revive, replace, in_time_order, fail_if_empty;
 	} import;
+	const char *map; /* JSON, or the name of a file */
 	bool kinds;
 };
 
@@ -246,6 +247,8 @@ struct tr_command {
 #define TR_FLAG_KINDS     UINT64_C(0x8000000000000)    /* --kinds */
 #define TR_FLAG_CONTEXT   UINT64_C(0x2000000000000000) /* --url --ca --token-file, to be saved */
 #define TR_FLAG_PROMOTE   UINT64_C(0x20000000000000)   /* --at --accept-loss */
+#define TR_FLAG_INLET     UINT64_C(0x40000000000000)   /* --from --map --mapper and others */
+#define TR_FLAG_MESSAGES  UINT64_C(0x80000000000000)   /* --all */
 #define TR_FLAG_FORCE     UINT64_C(0x20000000000)
 
 /* The table of subcommands. The last entry has a NULL name. */

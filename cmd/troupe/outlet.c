@@ -1,9 +1,12 @@
 /* outlet.c - troupe outlet: adds, lists and controls the outlets that publish events to Kafka and
  * to webhooks. */
+#include "cmd/troupe/outlet.h"
+
 #include <stdlib.h>
 #include <string.h>
 #include <uv.h>
 
+#include "actors/module/outlet_url.h"
 #include "actors/system/consumer_table.h"
 #include "cmd/json_names.h"
 #include "cmd/text.h"
@@ -19,6 +22,8 @@
 #include "runtime/base/clock.h"
 #include "runtime/base/text.h"
 
+#define COMPACTED  "its topic is compacted, so Kafka keeps only the last event of each key"
+#define READ_MS    300u /* by then a new outlet knows whether events are waiting */
 #define LOOK_MS    50u
 /* how long to wait for a node to take a new outlet; nodes look for new outlets every second */
 #define NO_NODE_MS 3000u
@@ -48,7 +53,7 @@ static enum tr_exit outlet_call(const struct tr_options *options, const char *na
 
 /* ---- printing ---- */
 
-static void outlet_add_detail(struct pr_buffer *out, const char *label, const char *text)
+void tr_outlet_add_detail(struct pr_buffer *out, const char *label, const char *text)
 {
 	if (text[0] != '\0') {
 		tr_escape_printf(out, "  %-11s %s", label, text);
@@ -56,14 +61,14 @@ static void outlet_add_detail(struct pr_buffer *out, const char *label, const ch
 	}
 }
 
-static void outlet_add_names(struct pr_buffer *out, const char *label, char **names, size_t count)
+void tr_outlet_add_names(struct pr_buffer *out, const char *label, char **names, size_t count)
 {
 	struct pr_buffer list = {0};
 	for (size_t i = 0; i < count; i++) {
 		pr_buffer_printf(&list, "%s%s", i > 0 ? ", " : "", names[i]);
 	}
 	pr_buffer_add(&list, "", 1);
-	outlet_add_detail(out, label, list.data);
+	tr_outlet_add_detail(out, label, list.data);
 	pr_buffer_clear(&list);
 }
 
@@ -85,28 +90,36 @@ static void outlet_add_row(
 		outlet->lag_events > 0 ? tr_format_time((double)outlet->lag_ms * 1000).text : "-");
 	tr_table_text(table, outlet->url);
 	struct pr_buffer *out = tr_table_below(table);
-	outlet_add_detail(out, "at", outlet->stopped_event);
-	outlet_add_detail(
+	tr_outlet_add_detail(out, "at", outlet->stopped_event);
+	tr_outlet_add_detail(
 		out, is_well ? "last error" : "error", details || !is_well ? outlet->error : "");
+	tr_outlet_add_detail(out, "warning", details && outlet->compacted ? COMPACTED : "");
+	if (details && outlet->outlet != NULL) {
+		tr_outlet_add_detail(out, "mapper", outlet->outlet->mapper);
+		tr_outlet_add_detail(out, "batch", outlet->outlet->single ? "single events" : "");
+		tr_outlet_add_detail(out, "leaves out",
+			outlet->outlet->without_personal ? "personal fields" : "");
+		tr_outlet_add_detail(
+			out, "leaves out", outlet->outlet->skip_imported ? "imported events" : "");
+	}
 	if (details) {
-		outlet_add_names(out, "types", outlet->types, outlet->n_types);
-		outlet_add_names(out, "events", outlet->events, outlet->n_events);
-		outlet_add_detail(out, "tag", outlet->tag);
-		outlet_add_detail(out, "format", outlet->cloudevents ? "CloudEvents" : "");
+		tr_outlet_add_names(out, "types", outlet->types, outlet->n_types);
+		tr_outlet_add_names(out, "events", outlet->events, outlet->n_events);
+		tr_outlet_add_detail(out, "tag", outlet->tag);
+		tr_outlet_add_detail(out, "format", outlet->cloudevents ? "CloudEvents" : "");
 		for (size_t i = 0; i < outlet->n_owners; i++) {
-			outlet_add_detail(out,
+			tr_outlet_add_detail(out,
 				outlet->owners[i]->shards > 0 ? "runs on" : "standby",
 				outlet->owners[i]->worker);
 		}
-		outlet_add_detail(out, "position", outlet->position);
+		tr_outlet_add_detail(out, "position", outlet->position);
 	}
 }
 
-/* Appends an outlet as JSON, with lowerCamelCase keys like the "consumers" of a node's status. */
-static void outlet_add_json(struct pr_buffer *out, const Troupe__Consumers__Consumer *outlet)
+void tr_outlet_add_json(struct pr_buffer *out, const ProtobufCMessage *message)
 {
 	struct pr_buffer text = {0};
-	pr_json_print_message(&outlet->base, &text);
+	pr_json_print_message(message, &text);
 	json_t *given = cmd_json_take(&text), *named = cmd_json_camel_case(given);
 	char *line = json_dumps(named, JSON_COMPACT);
 	pr_buffer_printf(out, "%s\n", cmd_text_field(line));
@@ -122,7 +135,7 @@ static void outlet_print(
 	struct tr_table table = {.columns = outlet_columns, .noun = "outlets"};
 	for (size_t i = 0; i < listing->n_consumers; i++) {
 		if (options->json) {
-			outlet_add_json(&out, listing->consumers[i]);
+			tr_outlet_add_json(&out, &listing->consumers[i]->base);
 		} else {
 			outlet_add_row(&table, listing->consumers[i], details);
 		}
@@ -135,8 +148,7 @@ static void outlet_print(
 
 /* ---- add ---- */
 
-/* Appends the comma-separated names of an option that may be repeated. */
-static void outlet_split(const struct tr_texts *texts, char ***names, size_t *count)
+void tr_outlet_split(const struct tr_texts *texts, char ***names, size_t *count)
 {
 	for (uint32_t i = 0; i < texts->count; i++) {
 		const char *list = texts->at[i];
@@ -148,7 +160,7 @@ static void outlet_split(const struct tr_texts *texts, char ***names, size_t *co
 	}
 }
 
-static void outlet_free_names(char **names, size_t count)
+void tr_outlet_free_names(char **names, size_t count)
 {
 	for (size_t i = 0; i < count; i++) {
 		free(names[i]);
@@ -216,23 +228,40 @@ static enum tr_exit outlet_check_filter(
 				outlet->events[i]);
 		}
 	}
+	if (code == TR_DONE && outlet->mapper[0] != '\0' &&
+		!outlet_is_declared(outlet, declared, outlet->mapper, NULL)) {
+		code = TR_FAIL(TR_USAGE,
+			"there is no mapper \"%s\"; start its worker, or add --force",
+			outlet->mapper);
+	}
 	troupe__type_list__free_unpacked(declared, NULL);
 	return code;
 }
 
-/* Waits until a node has tried to connect to the new outlet's destination, and reports a
- * failure. */
-static void outlet_await_connection(
+/* Returns true if the destination is reached, or has nothing to be tried with. A webhook counts as
+ * connected after a delivery without events, for which no request is sent. */
+static bool outlet_is_tried(const Troupe__Consumers__Consumer *outlet, uint64_t connected_ms)
+{
+	return outlet->connected && (outlet->done > 0 || ac_outlet_url_is_kafka(outlet->url) ||
+					    (outlet->lag_events == 0 && outlet->in_flight == 0 &&
+						    connected_ms >= READ_MS));
+}
+
+/* Waits until a node has tried the new outlet's destination. Reports a failure, and returns false. */
+static bool outlet_await_connection(
 	const struct tr_options *options, Troupe__Consumers__Listing **listing)
 {
 	const uint64_t since_ms = rt_clock_now_ms();
 	Troupe__Consumers__Ask ask = TROUPE__CONSUMERS__ASK__INIT;
-	while ((*listing)->n_consumers > 0) {
+	for (uint64_t connected_ms = 0; (*listing)->n_consumers > 0;) {
 		const Troupe__Consumers__Consumer *outlet = (*listing)->consumers[0];
 		const uint64_t waited_ms = rt_clock_now_ms() - since_ms;
 		Troupe__Consumers__Listing *next = NULL;
-		if (outlet->connected || strcmp(outlet->state, "paused") == 0) {
-			return;
+		if (outlet->compacted) {
+			tr_terminal_error("warning: " COMPACTED);
+		}
+		if (outlet_is_tried(outlet, connected_ms) || strcmp(outlet->state, "paused") == 0) {
+			return true;
 		}
 		if (outlet->error[0] != '\0' ||
 			waited_ms >= (outlet->n_owners == 0 ? NO_NODE_MS : options->timeout_ms)) {
@@ -241,15 +270,17 @@ static void outlet_await_connection(
 				: outlet->n_owners == 0 ? "no node has the role effects; start one "
 							  "with --effects-allow"
 							: "its destination has not responded");
-			return;
+			return false;
 		}
+		connected_ms += outlet->connected ? LOOK_MS : 0;
 		uv_sleep(LOOK_MS);
 		if (outlet_call(options, options->words[0], "List", &ask, &next) != TR_DONE) {
-			return;
+			return false;
 		}
 		troupe__consumers__listing__free_unpacked(*listing, NULL);
 		*listing = next;
 	}
+	return false;
 }
 
 enum tr_exit tr_outlet_add(const struct tr_options *options)
@@ -269,23 +300,37 @@ enum tr_exit tr_outlet_add(const struct tr_options *options)
 				      : tr_is_end(start)     ? "now"
 							     : start);
 	outlet.cloudevents = options->outlet.cloudevents;
+	outlet.single = options->outlet.single;
+	outlet.skip_imported = options->outlet.skip_imported;
+	outlet.without_personal = options->outlet.without_personal;
+	outlet.mapper = cmd_text_field(options->outlet.mapper);
 	outlet.batch =
 		options->outlet.batch < UINT32_MAX ? (uint32_t)options->outlet.batch : UINT32_MAX;
-	outlet_split(&options->outlet.types, &outlet.types, &outlet.n_types);
-	outlet_split(&options->outlet.events, &outlet.events, &outlet.n_events);
+	tr_outlet_split(&options->outlet.types, &outlet.types, &outlet.n_types);
+	tr_outlet_split(&options->outlet.events, &outlet.events, &outlet.n_events);
 	ask.outlet = &outlet;
-	enum tr_exit code = options->force || outlet.n_types + outlet.n_events == 0
-				    ? TR_DONE
-				    : outlet_check_filter(options, &outlet);
+	enum tr_exit code =
+		options->force || outlet.n_types + outlet.n_events + strlen(outlet.mapper) == 0
+			? TR_DONE
+			: outlet_check_filter(options, &outlet);
+	bool is_on = true;
+	if (code == TR_DONE && ac_outlet_is_shaped(&outlet)) {
+		code = tr_client_has_feature(options, AC_FEATURE_INLETS, &is_on);
+	}
+	if (code == TR_DONE && !is_on) {
+		code = TR_FAIL(TR_USAGE, "these settings are off " AC_INLETS_ARE_OFF);
+	}
 	code = code == TR_DONE ? outlet_call(options, options->words[0], "Add", &ask, &listing)
 			       : code;
 	if (listing != NULL) {
-		outlet_await_connection(options, &listing);
+		code = !outlet_await_connection(options, &listing) && options->outlet.check
+			       ? TR_UNAVAILABLE
+			       : code;
 		outlet_print(options, listing, false);
 	}
 	troupe__consumers__listing__free_unpacked(listing, NULL);
-	outlet_free_names(outlet.types, outlet.n_types);
-	outlet_free_names(outlet.events, outlet.n_events);
+	tr_outlet_free_names(outlet.types, outlet.n_types);
+	tr_outlet_free_names(outlet.events, outlet.n_events);
 	return code;
 }
 

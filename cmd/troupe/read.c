@@ -60,7 +60,7 @@ static json_t *read_upcast_types(const json_t *types)
 }
 
 /* Returns the schema version of an event's JSON payload. The node upcasts the events of its own
- * aggregates, but reports the version in which they were stored. */
+ * aggregates, but before 0.22.0 reports only the version in which they were stored. */
 static uint64_t read_data_version(struct reading *reading, const struct pr_event *event)
 {
 	if (reading->types == NULL) {
@@ -125,7 +125,7 @@ static void cli_read_add_json(struct reading *reading, const struct pr_event *ev
 {
 	const uint64_t data_version = read_data_version(reading, event);
 	cmd_event_add(line, event);
-	if (data_version > event->version) {
+	if (event->data_version == 0 && data_version > event->version) {
 		pr_json_uint(line, "dataVersion", data_version);
 	}
 	read_add_deletions(reading, line);

@@ -7,6 +7,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "actors/call/operations.h"
 #include "actors/catalog/personal.h"
 #include "actors/system/progress.h"
 #include "cmd/suggest.h"
@@ -99,7 +100,7 @@ static rt_err make_node(struct td_daemon *server, struct rt_errinfo *info)
 	return sh_node_new(&options, server->registry, &server->node, info);
 }
 
-/* Dispatches a call about a view or projection. The call fails while the node is unavailable,
+/* Dispatches a call about a view or projection, or a webhook. The call fails while the node is unavailable,
  * because the views are built from that node's events. */
 static void dispatch_view_call(void *arg, struct ac_call *call)
 {
@@ -112,6 +113,8 @@ static void dispatch_view_call(void *arg, struct ac_call *call)
 	if (server->node != NULL && sh_node_unavailable(server->node, why, sizeof(why))) {
 		ac_call_fail_retry(call, TROUPE__CODE__CODE_UNAVAILABLE, TD_SEEK_MS, "%s", why);
 		call->done(call);
+	} else if (call->operation == AC_OP_INLETS_RECEIVE) {
+		td_inlets_receive(server->inlets, call);
 	} else if (call->in.kind == TROUPE__KIND__KIND_PROJECTION &&
 		   (server->node != NULL || server->views != NULL)) {
 		td_consumers_submit(server->consumers, call);
@@ -401,6 +404,21 @@ static rt_err make_effects(struct td_daemon *server, struct rt_errinfo *info)
 	return config->on ? td_effects_new(&options, &server->effects, info) : RT_OK;
 }
 
+static void submit_for_inlets(void *arg, struct ac_call *chain)
+{
+	sh_node_submit(((struct td_daemon *)arg)->node, chain);
+}
+
+static rt_err make_inlets(struct td_daemon *server, struct rt_errinfo *info)
+{
+	const struct td_inlets_options options = {.attempts = td_effects_attempts(server->effects),
+		.secrets = server->config.inlet_secrets,
+		.instance = server->instance,
+		.submit = submit_for_inlets,
+		.arg = server};
+	return server->config.writes ? td_inlets_new(&options, &server->inlets, info) : RT_OK;
+}
+
 static rt_err start_effects(struct td_daemon *server, struct rt_errinfo *info)
 {
 	uint32_t shards = server->node != NULL ? sh_node_shard_count(server->node) : 0;
@@ -451,6 +469,7 @@ rt_err td_daemon_start(struct td_daemon *server, struct rt_errinfo *info)
 	}
 	RT_TRY(open_traces(server, info));
 	RT_TRY(make_effects(server, info));
+	RT_TRY(make_inlets(server, info));
 	RT_TRY(td_certs_open(config, server->feed, &server->certs, info));
 	if (config->views) {
 		RT_TRY(make_views(server, info));
@@ -485,12 +504,14 @@ rt_err td_daemon_start(struct td_daemon *server, struct rt_errinfo *info)
 	}
 	RT_TRY(config->views ? start_views(server, info) : RT_OK);
 	RT_TRY(start_effects(server, info));
+	RT_TRY(td_inlets_start(server->inlets, info));
 	return td_alerts_start(server->alerts, url, info);
 }
 
 /* The local socket's server shares the main RPC server's counters, so it closes before that one. */
 static void close_servers(struct td_daemon *server)
 {
+	td_inlets_join(server->inlets);
 	td_http_server_close(server->gateway);
 	if (server->local != NULL) {
 		td_rpc_server_close(server->local);
@@ -502,6 +523,7 @@ static void close_servers(struct td_daemon *server)
 void td_daemon_stop(struct td_daemon *server)
 {
 	td_loads_stop(server->loads);
+	td_inlets_stop(server->inlets);
 	td_effects_stop(server->effects);
 	td_certs_stop(server->certs);
 	if (td_shutdown_has_left()) {
@@ -539,6 +561,7 @@ void td_daemon_stop(struct td_daemon *server)
 	td_alerts_free(server->alerts);
 	td_consumers_free(server->consumers);
 	td_views_free(server->views);
+	td_inlets_free(server->inlets);
 	td_effects_free(server->effects);
 	td_auth_free(server->auth);
 	td_certs_free(server->certs);

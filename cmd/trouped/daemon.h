@@ -13,6 +13,7 @@
 #include "cmd/trouped/config/memory_budget.h"
 #include "cmd/trouped/effects/effects.h"
 #include "cmd/trouped/http/http_server.h"
+#include "cmd/trouped/inlets/inlets.h"
 #include "cmd/trouped/rpc/rpc_server.h"
 #include "cmd/trouped/traces/traces.h"
 #include "cmd/trouped/views/projection_runner.h"
@@ -29,6 +30,7 @@ struct td_daemon {
 	struct sh_node *node;       /* NULL without the write role */
 	struct td_views *views;     /* NULL without the view role */
 	struct td_effects *effects; /* NULL without the effects role */
+	struct td_inlets *inlets;   /* NULL without the write role */
 	struct td_certs *certs;     /* NULL if TLS is off */
 	struct td_traces *traces;   /* NULL if tracing is off */
 	struct td_consumers *consumers;

@@ -19,6 +19,7 @@ static void hooks_add_fields(struct td_daemon *server, struct pr_buffer *fields)
 {
 	td_traces_status(server->traces, fields);
 	td_effects_status(server->effects, fields);
+	td_inlets_status(server->inlets, fields);
 	td_auth_status(server->auth, fields);
 	td_views_add_bytes(server->views, fields);
 	td_memory_budget_status(&server->budget, fields);

@@ -161,6 +161,14 @@ groups:
         annotations:
           summary: "An outlet of {{ $labels.job }} does not publish its events."
           runbook: docs/operate.md#troupeoutletstuck
+      - alert: TroupeInletStuck
+        expr: max by (job) (troupe_trouble{kind="inlet_stuck"}) == 1
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: "An inlet of {{ $labels.job }} takes no messages, or has parked some."
+          runbook: docs/operate.md#troupeinletstuck
       - alert: TroupeQuarantined
         expr: max by (job) (troupe_trouble{kind="quarantined"}) == 1
         for: 1m

@@ -479,6 +479,21 @@ tests:
               summary: "An outlet of troupe does not publish its events."
               runbook: docs/operate.md#troupeoutletstuck
 
+  - name: an inlet is stuck
+    interval: 1m
+    input_series:
+      - series: troupe_trouble{job="troupe",instance="a",kind="inlet_stuck"}
+        values: 0x5 1x30
+    alert_rule_test:
+      - {alertname: TroupeInletStuck, eval_time: 7m}
+      - alertname: TroupeInletStuck
+        eval_time: 9m
+        exp_alerts:
+          - exp_labels: {job: troupe, severity: critical}
+            exp_annotations:
+              summary: "An inlet of troupe takes no messages, or has parked some."
+              runbook: docs/operate.md#troupeinletstuck
+
   - name: low redundancy
     interval: 1m
     input_series:

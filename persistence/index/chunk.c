@@ -106,6 +106,7 @@ void ps_staged_put(
 	at->entity = rt_hash(record->pid.data, record->pid.size);
 	at->has_id = record->command_id.size > 0;
 	if (at->has_id) {
+		at->is_lasting = ps_id_is_lasting(record->command_id);
 		at->hash = ps_dedupe_hash(at->entity, record->command_id);
 	}
 	uint8_t *end = rt_bytes_put(at->bytes, record->pid);

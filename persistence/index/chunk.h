@@ -28,7 +28,8 @@ struct ps_staged {
 	uint16_t shard;
 	/* 0 if the record needs no index rows, and only advances the index watermark */
 	uint16_t pid_size;
-	uint16_t wipes; /* low 16 bits of the log's wipe count when the record was queued */
+	uint16_t wipes;  /* low 16 bits of the log's wipe count when the record was queued */
+	bool is_lasting; /* of the command id */
 	bool has_id;
 	bool is_awaited; /* not a command, but for example a sweep, which applies once indexed */
 	bool has_only_locks; /* all timers are locks and verdicts of transactions */

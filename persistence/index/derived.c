@@ -241,10 +241,11 @@ rt_err ps_store_index_span(struct ps_store *store, const struct ps_entity_span *
 /* ---- dedupe ---- */
 
 static bool in_window(
-	const struct ps_store *store, uint32_t shard, uint64_t offset, uint64_t watermark)
+	const struct ps_store *store, const struct ps_id *id, uint64_t offset, uint64_t watermark)
 {
-	uint64_t first = ps_store_first_offset(store, shard);
-	return offset >= first && offset <= watermark && offset + PS_DEDUPE_WINDOW > watermark;
+	uint64_t first = ps_store_first_offset(store, id->shard);
+	return offset >= first && offset <= watermark &&
+	       (offset + PS_DEDUPE_WINDOW > watermark || ps_id_is_lasting(id->bytes));
 }
 
 rt_err ps_store_dedupe_scan(struct ps_store *store, uint32_t shard, uint64_t after,
@@ -320,7 +321,7 @@ static rt_err find_row(struct ps_store *store, const struct ps_id *id, uint64_t 
 		bool plain = ps_iter_value(&iter).size == 0;
 		if (plain != ((hash & PS_DEDUPE_PLAIN) != 0) ||
 			(id->below != 0 && offset >= id->below) ||
-			!in_window(store, id->shard, offset, watermark)) {
+			!in_window(store, id, offset, watermark)) {
 			continue;
 		}
 		struct ps_found newer;

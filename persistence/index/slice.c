@@ -177,7 +177,7 @@ static void write_shard_ids(struct ps_slice *slice, struct ps_table *table, uint
 			ps_table_put(table,
 				ps_key_dedupe(
 					key, shard, items[i].staged->hash, items[i].staged->offset),
-				rt_bytes_of("\1", 1));
+				rt_bytes_of(items[i].staged->is_lasting ? "\2" : "\1", 1));
 		}
 	}
 	ps_table_put(table, ps_key_id_list(key, shard, slice->last[shard]), list);

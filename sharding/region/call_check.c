@@ -1,5 +1,6 @@
 /* call_check.c - finds the shard of a call, and validates the call's names and sizes. */
 #include "actors/call/content_hash.h"
+#include "actors/call/inlet_calls.h"
 #include "actors/call/sweep_calls.h"
 #include "actors/catalog/features.h"
 #include "actors/consumer/process/gate.h"
@@ -23,6 +24,8 @@ void sh_region_place(struct ac_call *call, uint32_t shard_count)
 	call->hash = rt_hash(pid.data, pid.size);
 	if (server == AC_BY_CONSUMERS) {
 		call->shard = ac_consumers_group_of(&call->in, shard_count);
+	} else if (server == AC_BY_INLETS) {
+		call->shard = AC_INLETS_SHARD;
 	} else if (server >= AC_BY_LOG) {
 		uint32_t log = sh_log_of(call->in.id, shard_count);
 		call->shard = log < shard_count ? log : shard_count;

@@ -14,6 +14,7 @@
  * response "moved".
  */
 #include "actors/consumer/feed/request.h"
+#include "actors/inlets/inlets.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/container.h"
 #include "sharding/find/find.h"
@@ -165,8 +166,8 @@ static void calls_serve(struct sh_group *group, struct ac_call *call)
 		ac_shard_call(&group->shard, call);
 		return;
 	}
-	if (region->host.proxies.closing &&
-		(server == AC_BY_SWEEPS || call->operation == AC_OP_TOGETHER)) {
+	if (region->host.proxies.closing && (server == AC_BY_SWEEPS || server == AC_BY_INLETS ||
+						    call->operation == AC_OP_TOGETHER)) {
 		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE, "the node is shutting down");
 		sh_calls_answer(region, call);
 	} else if (!sh_calls_check_feature(
@@ -174,6 +175,8 @@ static void calls_serve(struct sh_group *group, struct ac_call *call)
 		sh_calls_answer(region, call);
 	} else if (server == AC_BY_COORDINATOR) {
 		sh_coord_call(region, call);
+	} else if (server == AC_BY_INLETS) {
+		ac_inlets_call(&group->inlets, &group->shard, call);
 	} else if (server == AC_BY_FIND) {
 		calls_find(group, call);
 	} else if (server == AC_BY_TIMERS) {

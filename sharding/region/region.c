@@ -6,6 +6,7 @@
 #include "actors/checks/state_checks.h"
 #include "actors/entity/catalog_mark.h"
 #include "actors/entity/entity.h"
+#include "actors/inlets/inlets.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/container.h"
 #include "runtime/base/hash.h"
@@ -212,6 +213,7 @@ void sh_region_free(struct sh_region *region)
 		sh_snapshots_drop(&region->groups[i]);
 		ac_timers_free(region->groups[i].shard.timers);
 		ac_consumers_free(region->groups[i].consumers);
+		ac_inlets_free(region->groups[i].inlets);
 	}
 	ac_sweeps_free(region->sweeps);
 	ac_state_checks_free(region->checks);

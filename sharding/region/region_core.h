@@ -563,6 +563,7 @@ struct sh_group {
 	struct ac_calls held;           /* calls.c: calls that wait for a known leader */
 	struct sh_snapshot *snapshots;  /* snapshots.c: snapshots received from the leader */
 	struct ac_consumers *consumers; /* NULL if the node feeds no consumers */
+	struct ac_inlets *inlets;       /* NULL until the shard has got a call about inlets */
 };
 
 /* The life cycle of a region. The state only ever moves forward. */

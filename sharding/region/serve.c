@@ -12,6 +12,7 @@
 #include <stdio.h>
 
 #include "actors/entity/catalog_mark.h"
+#include "actors/inlets/inlets.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/log.h"
 #include "sharding/region/region_core.h"
@@ -306,6 +307,7 @@ static void serve_stop(struct sh_group *group, const char *why)
 		if (sh_region_is_meta(group->region, shard->index)) {
 			sh_coord_follow(group);
 		}
+		ac_inlets_leave(group->inlets);
 		if (group->consumers != NULL) {
 			ac_consumers_leave(group->consumers);
 		}

@@ -264,7 +264,7 @@ class AfterAnOldNode(Case):
         self.deploy("rough/added rough/first")
         self.finish("a")
         self.assertEqual([self.count(id) for id in ("first", "added", "last")], [1, 1, 1])
-        self.assertEqual(self.client.status()["features"]["off"], ["log-of-removals", "example-names"])
+        self.assertEqual(self.client.status()["features"]["off"], ["log-of-removals", "example-names", "inlets"])
 
     def test_only_process_managers_wait_until_the_last_old_node_is_gone(self) -> None:
         def cluster(name: str, **fields: Any) -> None:

@@ -58,7 +58,7 @@ class HalfDone(OneNode):
     def test_finished_events_stay_finished_and_a_running_one_keeps_its_ids_and_keys(self) -> None:
         self.start("worker")
         last, worker = self.deposit(self.old.done), self.worker()
-        self.assertEqual(self.client.status()["features"]["off"], ["log-of-removals", "example-names"])
+        self.assertEqual(self.client.status()["features"]["off"], ["log-of-removals", "example-names", "inlets"])
         again = worker.by_name(3)
         self.assertEqual(set(again), {self.old.stuck + "/1", self.old.done + "/2", self.old.target + "/2"})
         running = again[self.old.stuck + "/1"]

@@ -29,7 +29,7 @@ call = wire._call
 TIMERS = ("$timers", "all")
 MINE = ("$consumers", "mine")
 VERBS = ("command *", "query *", "events *", "feed *", "view *", "work *", "projection *", "process *", "status",
-         "cluster", "audit", "tokens", "gate", "backup", "timers", "erase *", "effects")
+         "cluster", "audit", "tokens", "gate", "backup", "timers", "erase *", "inlet *", "effects")
 
 
 class Case(NamedTuple):

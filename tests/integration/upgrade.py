@@ -138,6 +138,13 @@ class Gate(cluster.ClusterTest):
             Session(first.url, Counter(), types=[dict(Counter.declaration, name="household")])
         self.send("cluster/cluster", "Announce", {"node": 2, "build": {"version": "0.19.0", "feature_level": 8}})
         self.send("cluster/cluster", "Upgrade", {"feature_level": 8})
+
+        # A node of 0.21.0 would forget the command ids of inlets, and publish what an outlet is to leave out.
+        for words in (["inlet", "add", "in", "--from", "webhook:github", "--map", '{"ignore": true}'],
+                      ["outlet", "add", "out", "--to", "http://127.0.0.1:1/", "--without-personal"]):
+            self.assertIn("troupe cluster upgrade", run_troupe(*words, url=first.url).err)
+        self.send("cluster/cluster", "Announce", {"node": 2, "build": {"version": "0.22.0", "feature_level": 9}})
+        self.send("cluster/cluster", "Upgrade", {"feature_level": 9})
         self.assertEqual(self.wait_for(lambda features: features["off"] == [], lambda: self.features(first))["off"], [])
 
     def test_a_new_cluster_has_all_features_and_shows_the_version_of_each_member(self) -> None:

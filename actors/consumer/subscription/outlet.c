@@ -1,5 +1,6 @@
 /* outlet.c - adds outlets to the registry, and completes the Join of a node that runs one. To the
  * rest of the service, an outlet is a subscription that has one owner at a time. */
+#include "actors/catalog/features.h"
 #include "actors/consumer/consumers_core.h"
 #include "actors/module/outlet_url.h"
 #include "proto/position.h"
@@ -28,6 +29,7 @@ Troupe__Consumers__Join *ac_outlet_join_new(
 	join.worker = given->worker;
 	join.lease_ms = given->lease_ms;
 	join.replaces = given->replaces;
+	join.maps = given->maps;
 	join.n_types = outlet->n_types;
 	join.types = outlet->types;
 	join.tag = outlet->tag;
@@ -45,6 +47,26 @@ static bool outlet_is_position(const struct ac_consumers *host, const char *text
 	bool valid = pr_position_parse(text, offsets, host->options.shard_count);
 	free(offsets);
 	return valid;
+}
+
+/* Returns why the settings that shape the events do not go together, or NULL. */
+static const char *outlet_check_shape(
+	const struct ac_consumers *host, const Troupe__Consumers__Outlet *outlet, const char *topic)
+{
+	if (ac_outlet_is_shaped(outlet) &&
+		!ac_feature_is_on(host->options.registry, AC_FEATURE_INLETS)) {
+		return "these settings are off " AC_INLETS_ARE_OFF;
+	}
+	if (outlet->single && (topic[0] != '\0' || outlet->batch != 0)) {
+		return "--single is for a webhook without --batch";
+	}
+	if (outlet->mapper[0] != '\0' && !ac_type_name_is_good(rt_bytes_str(outlet->mapper))) {
+		return "the name of a mapper must match [a-z][a-z0-9_-]{0,31}";
+	}
+	return outlet->n_types == 0 && strstr(topic, AC_OUTLET_TYPE) != NULL
+		       ? "a topic with " AC_OUTLET_TYPE
+			 " needs --type, or each new type would stop the outlet"
+		       : NULL;
 }
 
 /* Validates the outlet's fields that ac_consumer_check_join does not validate, and copies the
@@ -66,6 +88,10 @@ static bool outlet_check(const struct ac_consumer_waiter *waiter,
 	}
 	if (outlet->batch != 0 && ac_outlet_url_is_kafka(outlet->url)) {
 		return !ac_consumers_fail(waiter->call, bad, "only a webhook has a batch size");
+	}
+	const char *wrong = outlet_check_shape(waiter->host, outlet, url.topic);
+	if (wrong != NULL) {
+		return !ac_consumers_fail(waiter->call, bad, "%s", wrong);
 	}
 	bool fits = outlet->n_events <= EVENTS_MAX;
 	for (size_t i = 0; fits && i < outlet->n_events; i++) {

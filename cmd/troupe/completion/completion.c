@@ -67,6 +67,8 @@ static const struct placeholder {
 	{"NAME", "process", "process list", "processes", .key = "name"},
 	{"NAME", "outlet add", .words = ""},
 	{"NAME", "outlet", "outlet list", .key = "name"},
+	{"NAME", "inlet add", .words = ""},
+	{"NAME", "inlet", "inlet list", .key = "name"},
 	{"NAME", "consumer", "consumer list", .key = "name"},
 	{"NAME", "schedule", "schedule list", .key = "name"},
 	{"NAME", "token revoke", "token list", "tokens", .key = "name"},

@@ -5,10 +5,12 @@
 
 #include "actors/call/call.h"
 #include "actors/call/sweep_calls.h"
+#include "cmd/text.h"
 #include "cmd/troupe/commands.h"
 #include "cmd/troupe/format.h"
 #include "cmd/troupe/import/deleted.h"
 #include "cmd/troupe/import/history.h"
+#include "cmd/troupe/import/renames.h"
 #include "cmd/troupe/import/rows.h"
 #include "cmd/troupe/import/transfer.h"
 #include "cmd/troupe/import/values.h"
@@ -29,7 +31,12 @@ struct import_run {
 	struct troupe_client *client;
 	struct tr_types *types;
 	struct tr_history *history;
-	struct rt_zone zone;
+	struct tr_renames renames;
+	struct tr_replacement replacement;
+	enum tr_numbering numbering;
+	struct rt_zone zone, data_zone;
+	uint64_t packed_times; /* how many times look like 202003041200 */
+	uint64_t passed;    /* a hash of the last entity that a pass has kept from its transfer */
 	uint64_t events;    /* the number of events in the input */
 	uint64_t latest_ms; /* cached upper limit for the time of an event */
 	struct rt_errinfo info;
@@ -59,9 +66,10 @@ static rt_err import_take_numbers(
 	if (seq.size > 0) {
 		RT_TRY(import_in_column(run, "seq", tr_value_number(seq, &out->seq, &run->info)));
 	}
-	if (out->seq == 0 && !run->options->import.renumber) {
+	if (out->seq == 0 && run->numbering == TR_FROM_1) {
 		return rt_errinfo_set(&run->info, RT_E_INVAL,
-			"seq: is 0, but an entity's events count from 1; use --renumber");
+			"seq: is 0, but an entity's events count from 1; use --seq-from 0, or "
+			"--renumber for one counter of all entities");
 	}
 	if (version.size > 0) {
 		RT_TRY(import_in_column(
@@ -99,8 +107,14 @@ static rt_err import_take_context(
 	struct pr_trace trace = {0};
 	RT_TRY(import_in_column(
 		run, "time", import_take_time(run, cells[TR_COLUMN_TIME], &out->time_ms)));
-	RT_TRY(import_in_column(run, "metadata",
-		tr_value_metadata(cells[TR_COLUMN_METADATA], &run->metadata, &run->info)));
+	run->packed_times += tr_value_is_packed_time(cells[TR_COLUMN_TIME]);
+	if (tr_value_is_below_ms(cells[TR_COLUMN_TIME]) &&
+		tr_diagnostics_is_first(&run->report, TR_NOTICE_TIME)) {
+		tr_diagnostics_notice(&run->report, row->line,
+			"time: the digits below a millisecond are dropped" TR_NAMED_ONCE);
+	}
+	RT_TRY(import_in_column(
+		run, "metadata", tr_value_metadata(out->metadata, &run->metadata, &run->info)));
 	out->metadata = rt_bytes_of(run->metadata.data, run->metadata.size);
 	if (cells[TR_COLUMN_TRACEPARENT].size > 0 &&
 		!pr_trace_read(cells[TR_COLUMN_TRACEPARENT], &trace)) {
@@ -130,7 +144,9 @@ static rt_err import_take_row(struct import_run *run, const struct tr_row *row)
 		.id = row->cells[TR_COLUMN_ID],
 		.manifest = row->cells[TR_COLUMN_EVENT],
 		.payload = row->cells[TR_COLUMN_DATA],
+		.metadata = row->cells[TR_COLUMN_METADATA],
 		.offset = row->line};
+	tr_renames_apply(&run->renames, &event);
 	if (!ac_id_is_good(event.id)) {
 		return rt_errinfo_set(&run->info, RT_E_INVAL,
 			"id: expected 1 to %u bytes without whitespace, control characters or '|', "
@@ -189,37 +205,123 @@ static enum tr_exit import_read(struct import_run *run)
 	if (err != RT_OK || tr_lines_check(&run->lines, &run->info) != RT_OK) {
 		return import_fail(run);
 	}
-	if (run->lines.number == 0) {
-		tr_diagnostics_notice(&run->report, 0, "is empty");
+	if (run->events == 0 && run->report.problems == 0) {
+		(run->options->import.fail_if_empty
+				? tr_diagnostics_problem
+				: tr_diagnostics_notice)(&run->report, 0, "is empty");
 	}
+	if (run->packed_times > 0) {
+		(run->packed_times == run->events ? tr_diagnostics_problem : tr_diagnostics_notice)(
+			&run->report, 0,
+			"time: a number such as 202003041200 counts as Unix milliseconds, here a "
+			"day in 1976; write a date as 2020-03-04T12:00:00Z");
+	}
+	tr_renames_name_unused(&run->renames, &run->report);
 	return import_end_phase(run);
 }
 
-/* Makes one pass over the sorted events. Without a transfer, it only checks their sequence. */
-static enum tr_exit import_pass(struct import_run *run, struct tr_transfer *transfer)
+/* Returns true if the event is not for the transfer, and counts it. */
+static bool import_passes_over(struct import_run *run, const struct tr_transfer_options *pass,
+	const struct pr_event *event)
 {
-	const char *phase = transfer == NULL        ? "checking"
-			    : run->options->dry_run ? "comparing"
-						    : "writing";
+	const struct tr_options *options = run->options;
+	const bool is_deleted = tr_deleted_has(&run->deleted, event);
+	if (pass->mode == TR_TRANSFER_TRIES) {
+		/* An aggregate in the node replays the events while they are written. */
+		return is_deleted || ac_event_is_deleted(event->manifest) ||
+		       !(options->dry_run || options->import.replace ||
+			       options->import.in_time_order ||
+			       tr_types_has_workers(run->types, event->type));
+	}
+	if (!is_deleted && !(options->dry_run && tr_replacement_has(&run->replacement, event))) {
+		return false;
+	}
+	const uint64_t entity = rt_hash_mix(rt_hash(event->type.data, event->type.size)) +
+				rt_hash(event->id.data, event->id.size);
+	if (is_deleted && entity != run->passed) {
+		tr_diagnostics_left_out(pass->report, event);
+	}
+	pass->counts->entities += !is_deleted && entity != run->passed;
+	++*(is_deleted ? &pass->counts->removed : &pass->counts->written);
+	run->passed = entity;
+	return true;
+}
+
+/* Makes one pass over the sorted events. Without `pass`, it only checks their sequence. */
+static enum tr_exit import_pass(struct import_run *run, const struct tr_transfer_options *pass)
+{
+	static const char *const phases[] = {"replaying", "comparing", "writing", "writing"};
+	struct tr_transfer *transfer = pass != NULL ? tr_transfer_new(pass) : NULL;
 	struct pr_event event;
 	enum tr_exit code = TR_DONE;
 	rt_err err = tr_history_rewind(run->history, &run->info);
+	run->counts = (struct tr_transfer_counts){0};
+	run->passed = 0;
 	for (uint64_t done = 0; err == RT_OK && code == TR_DONE; done++) {
 		if (done % PROGRESS_EVENTS == 0 && run->events > 0) {
-			tr_diagnostics_progress(
-				&run->report, phase, done, (double)done / (double)run->events);
+			tr_diagnostics_progress(&run->report,
+				pass != NULL ? phases[pass->mode] : "checking", done,
+				(double)done / (double)run->events);
 		}
 		err = tr_history_next(run->history, &event, &run->info);
-		if (err == RT_OK && transfer != NULL && tr_deleted_has(&run->deleted, &event)) {
-			run->counts.removed++;
-		} else if (err == RT_OK && transfer != NULL) {
+		if (err == RT_OK && pass != NULL && !import_passes_over(run, pass, &event)) {
 			code = tr_transfer_add(transfer, &event);
 		}
 	}
-	if (code != TR_DONE || err != RT_E_NOTFOUND) {
-		return code != TR_DONE ? code : import_fail(run);
+	if (code == TR_DONE && err != RT_E_NOTFOUND) {
+		code = import_fail(run);
+	} else if (code == TR_DONE) {
+		code = pass != NULL ? tr_transfer_flush(transfer) : import_end_phase(run);
 	}
-	return transfer != NULL ? tr_transfer_flush(transfer) : import_end_phase(run);
+	tr_transfer_free(transfer);
+	return code;
+}
+
+static enum tr_exit import_transfer(
+	struct import_run *run, enum tr_transfer_mode mode, struct tr_replacement *replacement)
+{
+	struct tr_diagnostics silent = {0};
+	const struct tr_transfer_options pass = {mode, run->options, run->client, run->types,
+		replacement != NULL ? &silent : &run->report, &run->counts, replacement};
+	return import_pass(run, &pass);
+}
+
+/* Has the aggregates replay the input, if the cluster can do that. */
+static enum tr_exit import_try_out(struct import_run *run)
+{
+	const struct tr_options *options = run->options;
+	const bool needs_feature = options->import.replace || options->import.in_time_order;
+	bool is_on = false;
+	if (!needs_feature && !options->dry_run &&
+		!tr_types_has_workers(run->types, (struct rt_bytes){0})) {
+		return TR_DONE;
+	}
+	enum tr_exit code = tr_client_has_feature(options, AC_FEATURE_INLETS, &is_on);
+	if (code == TR_DONE && is_on) {
+		code = import_transfer(run, TR_TRANSFER_TRIES, NULL);
+	} else if (code == TR_DONE) {
+		(needs_feature ? tr_diagnostics_problem : tr_diagnostics_notice)(&run->report, 0,
+			"the events cannot be tried out, replaced or ordered by "
+			"time " AC_INLETS_ARE_OFF);
+	}
+	return code == TR_DONE ? import_end_phase(run) : code;
+}
+
+static enum tr_exit import_write_in_time_order(struct import_run *run)
+{
+	enum tr_exit code = import_transfer(run, TR_TRANSFER_COMPARES, NULL);
+	const struct tr_transfer_counts compared = run->counts;
+	run->counts.written = 0;
+	code = code == TR_DONE ? import_end_phase(run) : code;
+	if (code != TR_DONE || compared.written == 0) {
+		return code;
+	}
+	run->report.left_out = TR_PROBLEMS_SHOWN; /* The comparison has named them. */
+	code = tr_history_order_by_time(run->history, &run->info) == RT_OK
+		       ? import_transfer(run, TR_TRANSFER_CHAINS, NULL)
+		       : import_fail(run);
+	run->counts.entities = compared.entities;
+	return code;
 }
 
 static void import_print(const struct import_run *run, const struct tr_transfer_counts *counts)
@@ -253,19 +355,39 @@ static void import_print(const struct import_run *run, const struct tr_transfer_
 				rest[i].words);
 		}
 	}
+	if (run->options->import.replace && run->options->json) {
+		pr_json_uint(&line, "replacedEntities", run->replacement.count);
+	} else if (run->options->import.replace) {
+		pr_buffer_printf(&line, "; %s of the entities %sreplaced",
+			tr_format_integer(run->replacement.count).text, dry_run ? "would be " : "");
+	}
 	pr_buffer_str(&line, run->options->json ? "}" : "");
 	(void)tr_print_line(&line);
 }
 
 static enum tr_exit import_write_all(struct import_run *run)
 {
-	struct tr_transfer *transfer =
-		tr_transfer_new(run->options, run->client, run->types, &run->report, &run->counts);
-	enum tr_exit code = run->options->import.revive
-				    ? TR_DONE
-				    : tr_deleted_fetch(run->options, run->client, &run->deleted);
-	code = code == TR_DONE ? import_pass(run, transfer) : code;
-	ps_pid_table_clear(&run->deleted);
+	const struct tr_options *options = run->options;
+	enum tr_exit code = TR_DONE;
+	if (options->import.replace) {
+		run->replacement = (struct tr_replacement){
+			.options = options, .client = run->client, .report = &run->report};
+		code = import_transfer(run, TR_TRANSFER_COMPARES, &run->replacement);
+		run->counts.written = 0;
+		code = code == TR_DONE ? tr_replacement_run(&run->replacement) : code;
+	}
+	if (code == TR_DONE && options->import.in_time_order && !options->dry_run) {
+		code = import_write_in_time_order(run);
+	} else if (code == TR_DONE) {
+		code = import_transfer(
+			run, options->dry_run ? TR_TRANSFER_COMPARES : TR_TRANSFER_WRITES, NULL);
+	}
+	if (code == TR_DONE && run->numbering == TR_RENUMBERED &&
+		run->counts.present + run->counts.refused > 0) {
+		tr_diagnostics_notice(&run->report, 0,
+			"--renumber counts from 1 again, so the input must have each entity's "
+			"whole history");
+	}
 	tr_diagnostics_clear_progress(&run->report);
 	if (code == TR_DONE) {
 		import_print(run, &run->counts);
@@ -277,7 +399,6 @@ static enum tr_exit import_write_all(struct import_run *run)
 		tr_terminal_error("%s entities were refused; the first ones are above",
 			tr_format_integer(run->report.problems).text);
 	}
-	tr_transfer_free(transfer);
 	return code == TR_DONE && run->report.problems > 0 ? TR_REFUSED : code;
 }
 
@@ -287,11 +408,18 @@ static enum tr_exit import_run_phases(struct import_run *run)
 	if (run->client == NULL) {
 		return TR_USAGE;
 	}
-	run->types = tr_types_new(run->options, run->client, &run->report);
-	run->history = tr_history_new(run->options->import.renumber, run->types, &run->report);
+	run->types = tr_types_new(run->options, run->client,
+		run->options->import.data_time_zone != NULL ? &run->data_zone : NULL, &run->report);
+	run->history = tr_history_new(run->numbering, run->types, &run->report);
 	enum tr_exit code = import_read(run);
 	code = code == TR_DONE ? import_pass(run, NULL) : code;
+	if (code == TR_DONE && !run->options->import.revive) {
+		code = tr_deleted_fetch(run->options, run->client, &run->deleted);
+	}
+	code = code == TR_DONE ? import_try_out(run) : code;
 	code = code == TR_DONE ? import_write_all(run) : code;
+	ps_pid_table_clear(&run->deleted);
+	ps_pid_table_clear(&run->replacement.entities);
 	tr_history_free(run->history);
 	tr_types_free(run->types);
 	troupe_client_close(run->client);
@@ -313,6 +441,24 @@ static enum tr_exit import_open(struct import_run *run)
 		rt_zone_init(&run->zone, options->import.time_zone, &run->info) != RT_OK) {
 		return TR_FAIL(TR_USAGE, "--time-zone: %s", run->info.text);
 	}
+	if (options->import.data_time_zone != NULL &&
+		rt_zone_init(&run->data_zone, options->import.data_time_zone, &run->info) !=
+			RT_OK) {
+		return TR_FAIL(TR_USAGE, "--data-time-zone: %s", run->info.text);
+	}
+	if (tr_renames_init(&run->renames, options->map, &run->info) != RT_OK) {
+		return TR_FAIL(TR_USAGE, "--map: %s", run->info.text);
+	}
+	uint64_t first = 1;
+	if (options->import.seq_from != NULL &&
+		(!cmd_text_number(options->import.seq_from, &first) || first > 1 ||
+			options->import.renumber)) {
+		return TR_FAIL(
+			TR_USAGE, "--seq-from takes 0 or 1, and does not go with --renumber");
+	}
+	run->numbering = options->import.renumber ? TR_RENUMBERED
+			 : first == 0             ? TR_FROM_0
+						  : TR_FROM_1;
 	const int descriptor = path != NULL ? open(path, O_RDONLY | O_CLOEXEC)
 					    : fcntl(STDIN_FILENO, F_DUPFD_CLOEXEC, 0);
 	const rt_err err = descriptor < 0 ? rt_errinfo_set(&run->info, RT_E_IO, "%m")
@@ -328,6 +474,8 @@ enum tr_exit tr_import(const struct tr_options *options)
 	code = code == TR_DONE ? import_run_phases(run) : code;
 	tr_lines_close(&run->lines);
 	rt_zone_done(&run->zone);
+	rt_zone_done(&run->data_zone);
+	tr_renames_done(&run->renames);
 	pr_buffer_clear(&run->tags);
 	pr_buffer_clear(&run->metadata);
 	free(run);

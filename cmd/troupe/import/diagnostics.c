@@ -48,6 +48,24 @@ void tr_diagnostics_notice(struct tr_diagnostics *report, uint64_t line, const c
 	va_end(args);
 }
 
+bool tr_diagnostics_is_first(struct tr_diagnostics *report, enum tr_notice kind)
+{
+	const bool is_first = (report->noticed & 1u << kind) == 0;
+	report->noticed |= 1u << kind;
+	return is_first;
+}
+
+void tr_diagnostics_left_out(struct tr_diagnostics *report, const struct pr_event *event)
+{
+	if (report->left_out++ < TR_PROBLEMS_SHOWN) {
+		tr_diagnostics_notice(report, event->offset,
+			"%.*s/%.*s is left out, because it was deleted here%s",
+			RT_BYTES_ARG(event->type), RT_BYTES_ARG(event->id),
+			report->left_out == TR_PROBLEMS_SHOWN ? "; further ones are not named"
+							      : "");
+	}
+}
+
 void tr_diagnostics_progress(
 	struct tr_diagnostics *report, const char *phase, uint64_t events, double share)
 {

@@ -20,10 +20,15 @@
 
 struct tr_history;
 
-/* With `renumber`, the input's sequence numbers only sort the events, which are then numbered from
- * 1. `types` and `report` must outlive the result. */
+enum tr_numbering {
+	TR_FROM_1,
+	TR_FROM_0,
+	TR_RENUMBERED /* the input's numbers only sort the events */
+};
+
+/* The events are returned with numbers from 1. `types` and `report` must outlive the result. */
 struct tr_history *tr_history_new(
-	bool renumber, const struct tr_types *types, struct tr_diagnostics *report);
+	enum tr_numbering numbering, const struct tr_types *types, struct tr_diagnostics *report);
 void tr_history_free(struct tr_history *history);
 
 /* Adds a copy of an encoded event. Events with the same `command_id`, time and metadata belong to
@@ -36,5 +41,7 @@ RT_NODISCARD rt_err tr_history_rewind(struct tr_history *history, struct rt_erri
  * and contradictions as problems. Returns RT_E_NOTFOUND at the end. */
 RT_NODISCARD rt_err tr_history_next(
 	struct tr_history *history, struct pr_event *out, struct rt_errinfo *info);
+/* Makes later passes return the events by their times, as far as each entity's order allows. */
+RT_NODISCARD rt_err tr_history_order_by_time(struct tr_history *history, struct rt_errinfo *info);
 
 #endif

@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "runtime/base/assert.h"
+#include "runtime/base/text.h"
 
 #define RECENT_S 10
 
@@ -61,10 +62,60 @@ static void lines_put(struct tr_lines *lines, const char *from, size_t size)
 	lines->text[lines->size] = '\0';
 }
 
+static bool lines_begin_array(const struct tr_lines *lines)
+{
+	const struct rt_bytes text = rt_text_trim(rt_bytes_of(lines->piece, lines->end));
+	if (!rt_bytes_has_prefix(text, "[")) {
+		return false;
+	}
+	const struct rt_bytes rest = rt_text_trim(rt_bytes_of(text.data + 1, text.size - 1));
+	return rt_bytes_has_prefix(rest, "{") || rt_bytes_has_prefix(rest, "]");
+}
+
+/* Follows the strings and brackets of arrays. Returns false if `c` stands between two items. */
+static bool lines_is_in_item(struct tr_lines *lines, char c)
+{
+	if (lines->array.in_string) {
+		lines->array.in_string = lines->array.is_escaped || c != '"';
+		lines->array.is_escaped = !lines->array.is_escaped && c == '\\';
+		return true;
+	}
+	const uint64_t depth = lines->array.depth;
+	lines->array.in_string = c == '"';
+	lines->array.depth += c == '[' || c == '{';
+	lines->array.depth -= depth > 0 && (c == ']' || c == '}');
+	return depth == 0 ? c != '[' : depth > 1 || (c != ',' && c != ']');
+}
+
+static bool lines_append_item(struct tr_lines *lines)
+{
+	lines->is_too_long = false;
+	while (lines_fill(lines)) {
+		const char c = lines->piece[lines->at++];
+		const bool ends_line = c == '\n' || c == '\r';
+		lines->after_return = c == '\r';
+		lines->array.line_ends += ends_line;
+		if (!lines_is_in_item(lines, c)) {
+			if (lines->size > 0) {
+				break;
+			}
+		} else if (lines->size > 0 || !(ends_line || c == ' ' || c == '\t')) {
+			lines->number =
+				lines->size > 0 ? lines->number : lines->array.line_ends + 1;
+			lines_put(lines, ends_line && !lines->array.in_string ? " " : &c, 1);
+		}
+	}
+	return lines->size > 0;
+}
+
 bool tr_lines_append(struct tr_lines *lines)
 {
 	if (!lines_fill(lines)) {
 		return false;
+	}
+	lines->array.is_read |= lines->number == 0 && lines_begin_array(lines);
+	if (lines->array.is_read) {
+		return lines_append_item(lines);
 	}
 	lines->number++;
 	lines->is_too_long = false;
@@ -91,7 +142,10 @@ bool tr_lines_append(struct tr_lines *lines)
 
 rt_err tr_lines_check(const struct tr_lines *lines, struct rt_errinfo *info)
 {
-	return cmd_text_file_check(lines->file, info);
+	RT_TRY(cmd_text_file_check(lines->file, info));
+	return lines->array.depth == 0
+		       ? RT_OK
+		       : rt_errinfo_set(info, RT_E_INVAL, "ends inside its JSON array");
 }
 
 double tr_lines_share(const struct tr_lines *lines)

@@ -1,6 +1,7 @@
 /*
  * lines.h - reads a file or pipe line by line, whatever its line endings and encoding
- * (cmd/text_file.h).
+ * (cmd/text_file.h). If the input consists of JSON arrays of objects, each item counts as a line,
+ * and has the number of the line in which it begins.
  *
  * Limits:  the text has at most TR_LINES_TEXT_MAX bytes.
  * Threads: one.
@@ -25,6 +26,11 @@ struct tr_lines {
 	struct cmd_text_file *file;
 	int descriptor;
 	bool after_return;
+	struct {
+		bool is_read; /* the input consists of arrays */
+		bool in_string, is_escaped;
+		uint64_t depth, line_ends;
+	} array;
 	size_t at, end;
 	char piece[64 * 1024];
 };

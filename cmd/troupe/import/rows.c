@@ -238,8 +238,7 @@ static bool rows_take_json(struct tr_rows *rows, struct tr_row *out)
 		tr_diagnostics_problem(rows->report, rows->line, "not JSON: expected %s%s%s%s",
 			expected, split->count > 0 ? ", after " : "",
 			split->count > 0 ? tr_found_of(split->names[split->count - 1]).text : "",
-			split->is_cut ? "; each event must be on one line, as `jq -c` prints it"
-				      : "");
+			split->is_cut ? "; each event must be on one line, or in an array" : "");
 		return false;
 	}
 	if (!rows_map(rows, split->names)) {
@@ -449,11 +448,9 @@ static void rows_find_format(struct tr_rows *rows)
 	}
 	if (first_line != 0) {
 		tr_diagnostics_problem(rows->report, first_line,
-			"expected a JSON object on each line, or a CSV header with type, id, "
-			"event, data, "
-			"and timeMs or time; found %s%s",
-			first.text,
-			first.text[1] == '[' ? "; convert a list with `jq -c '.[]'`" : "");
+			"expected a JSON object on each line, a JSON array of objects, or a CSV "
+			"header with type, id, event, data, and timeMs or time; found %s",
+			first.text);
 	}
 }
 

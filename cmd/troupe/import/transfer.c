@@ -5,14 +5,20 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <unistd.h>
 
 #include "actors/call/copy_command.h"
 #include "actors/call/sweep_calls.h"
 #include "cmd/troupe/backup/call_group.h"
 #include "proto/field.h"
+#include "proto/shard_offsets.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
+#include "runtime/base/clock.h"
+#include "runtime/base/hash.h"
 
+#define CAUSES_MAX         16u
+#define PAGE_REST_BYTES    128u /* for the fields that a trial adds to a piece */
 #define ROUND_PIECES       4096u
 #define ROUND_BYTES        (4u * 1024u * 1024u)
 /* A read of an entity's stored events shares a message with other calls only if the imported events
@@ -29,22 +35,30 @@ struct transfer_piece {
 	uint32_t count;       /* the number of events in `rest` */
 	uint64_t next_seq;    /* the sequence number of the first event in `rest` */
 	uint64_t stored_seq;  /* the cluster has stored at least this many events of the entity */
+	uint64_t first_seq;   /* that of the entity's first event in the input */
+	size_t entity_bytes;  /* the size of the entity's pieces so far */
 	bool ends_deleted;
 	/* True if the imported history may start at next_seq instead of 1: the source of the import
 	 * has removed the earlier events, and the cluster has none of the entity's events. */
 	bool skips;
 	bool refused; /* the entity's further events are refused too */
 	/* In a dry run: the cluster lacks this piece's events, so the entity's later events count
-	 * as new too. */
+	 * as new too. In a trial: the later events are not tried out. */
 	bool is_new;
 };
 
 struct tr_transfer {
-	const struct tr_options *options;
-	struct troupe_client *client;
-	const struct tr_types *types;
-	struct tr_diagnostics *report;
-	struct tr_transfer_counts *counts;
+	struct tr_transfer_options is;
+	char trial_name[48];
+	bool has_more; /* the entity of the last piece has more events */
+	/* The last place of each recent type, newest first. A consumer that follows only some types
+	 * would not see the order in a chain that runs through the others. */
+	struct transfer_cause {
+		uint64_t type;
+		struct pr_shard_offset place;
+	} causes[CAUSES_MAX];
+	char depends_on[PR_SHARD_OFFSETS_BYTES];
+	uint8_t request[PR_PAYLOAD_MAX]; /* the payload of the call that is being made */
 	struct transfer_piece pieces[ROUND_PIECES];
 	uint32_t piece_count;
 	/* a copy of the last item of `pieces` in the previous round of calls */
@@ -60,16 +74,12 @@ struct tr_transfer {
 	char error[RT_ERRINFO_TEXT];
 };
 
-struct tr_transfer *tr_transfer_new(const struct tr_options *options, struct troupe_client *client,
-	const struct tr_types *types, struct tr_diagnostics *report,
-	struct tr_transfer_counts *counts)
+struct tr_transfer *tr_transfer_new(const struct tr_transfer_options *given)
 {
 	struct tr_transfer *transfer = RT_MUST(calloc(1, sizeof(*transfer)));
-	transfer->options = options;
-	transfer->client = client;
-	transfer->types = types;
-	transfer->report = report;
-	transfer->counts = counts;
+	transfer->is = *given;
+	snprintf(transfer->trial_name, sizeof(transfer->trial_name), "%" PRIu64 ".%d",
+		rt_clock_now_ns(), (int)getpid());
 	return transfer;
 }
 
@@ -91,6 +101,7 @@ static struct pr_event transfer_event_at(const struct transfer_piece *piece, uin
 	while (pr_page_next(&rest, &event) == 1 && event.seq < seq) {
 	}
 	event.type = rt_bytes_str(piece->type);
+	event.id = rt_bytes_str(piece->id);
 	return event;
 }
 
@@ -108,13 +119,49 @@ static void transfer_pass(struct transfer_piece *piece, uint64_t count, uint64_t
 	}
 }
 
+static void transfer_offer(struct tr_transfer *transfer, const struct transfer_piece *piece)
+{
+	if (transfer->is.replacement != NULL && piece->first_seq == 1) {
+		const struct pr_event event = transfer_event_at(piece, 0);
+		tr_replacement_offer(transfer->is.replacement, &event);
+	}
+}
+
+static void transfer_note_cause(struct tr_transfer *transfer, const struct transfer_piece *piece,
+	struct pr_shard_offset place)
+{
+	struct transfer_cause *causes = transfer->causes;
+	const uint64_t type = rt_hash(piece->type, strlen(piece->type));
+	size_t old = 0, size = 0;
+	if (transfer->is.mode != TR_TRANSFER_CHAINS) {
+		return;
+	}
+	while (old + 1 < CAUSES_MAX && causes[old].type != type) {
+		old++;
+	}
+	memmove(causes + 1, causes, old * sizeof(*causes));
+	causes[0] = (struct transfer_cause){type, place};
+	for (size_t i = 0; i < CAUSES_MAX && causes[i].place.offset != 0; i++) {
+		size_t first = 0; /* The newest place in a shard stands for the earlier ones. */
+		while (causes[first].place.shard != causes[i].place.shard) {
+			first++;
+		}
+		size += first < i ? 0
+				  : (size_t)snprintf(transfer->depends_on + size,
+					    sizeof(transfer->depends_on) - size, "%s%u:%" PRIu64,
+					    i > 0 ? "," : "", causes[i].place.shard,
+					    causes[i].place.offset);
+	}
+}
+
 static void transfer_refuse(
 	struct tr_transfer *transfer, struct transfer_piece *piece, uint64_t seq, const char *why)
 {
-	tr_diagnostics_problem(transfer->report, transfer_event_at(piece, seq).offset, "%s/%s: %s",
-		piece->type, piece->id, why);
+	tr_diagnostics_problem(transfer->is.report, transfer_event_at(piece, seq).offset,
+		"%s/%s: %s", piece->type, piece->id, why);
+	transfer_offer(transfer, piece);
 	piece->refused = true;
-	transfer_pass(piece, piece->count, &transfer->counts->refused);
+	transfer_pass(piece, piece->count, &transfer->is.counts->refused);
 }
 
 static bool transfer_is_reading(const struct transfer_piece *piece)
@@ -133,21 +180,26 @@ static bool transfer_compare(
 	char why[RT_ERRINFO_TEXT];
 	while (piece->count > 0 && pr_page_next(&page, &stored) == 1 &&
 		stored.seq >= piece->next_seq) {
-		transfer_pass(piece, stored.seq - piece->next_seq, &transfer->counts->removed);
+		transfer_pass(piece, stored.seq - piece->next_seq, &transfer->is.counts->removed);
 		if (piece->count == 0) {
 			break;
 		}
 		const struct pr_event given = transfer_event_at(piece, piece->next_seq);
-		const char *column = tr_types_compare(transfer->types, &given, &stored);
+		const char *column = tr_types_compare(transfer->is.types, &given, &stored);
 		if (column == NULL) {
-			transfer_pass(piece, 1, &transfer->counts->present);
+			transfer_note_cause(transfer, piece,
+				(struct pr_shard_offset){stored.shard, stored.offset});
+			transfer_pass(piece, 1, &transfer->is.counts->present);
 			continue;
 		}
 		snprintf(why, sizeof(why),
 			"the cluster has another event %" PRIu64
 			", which differs in %s; see `troupe events "
-			"%s/%s --from %" PRIu64 "`",
-			stored.seq, column, piece->type, piece->id, stored.seq);
+			"%s/%s --from %" PRIu64 "`%s",
+			stored.seq, column, piece->type, piece->id, stored.seq,
+			transfer->is.options->import.replace
+				? ""
+				: ". If that was imported by mistake, add --replace");
 		transfer_refuse(transfer, piece, stored.seq, why);
 	}
 	return piece->count < before;
@@ -168,7 +220,7 @@ static void transfer_take_conflict(
 	if (stored_seq == 0 && rt_bytes_is(transfer_event_at(piece, 0).by, AC_RETENTION_BY)) {
 		piece->skips = true;
 	} else if (stored_seq == 0 && piece->ends_deleted) {
-		transfer_pass(piece, piece->count - 1, &transfer->counts->removed);
+		transfer_pass(piece, piece->count - 1, &transfer->is.counts->removed);
 		piece->skips = true;
 	} else {
 		snprintf(why, sizeof(why),
@@ -188,12 +240,47 @@ static void transfer_take_deleted(struct tr_transfer *transfer, struct transfer_
 	const struct troupe_answer *answer)
 {
 	if (piece->ends_deleted) {
-		transfer_pass(piece, piece->count, &transfer->counts->present);
+		transfer_pass(piece, piece->count, &transfer->is.counts->present);
 	} else if (piece->next_seq + piece->count <= answer->seq) {
-		transfer_pass(piece, piece->count, &transfer->counts->removed);
+		const struct pr_event first = transfer_event_at(piece, 0);
+		if (piece->next_seq == piece->first_seq) {
+			tr_diagnostics_left_out(transfer->is.report, &first);
+		}
+		transfer_offer(transfer, piece);
+		transfer_pass(piece, piece->count, &transfer->is.counts->removed);
 	} else {
 		transfer_refuse(transfer, piece, answer->seq, answer->error);
 	}
+}
+
+/* An entity that is deleted, or lacks the earlier events, is left to the later passes. */
+static bool transfer_take_trial(struct tr_transfer *transfer, struct transfer_piece *piece,
+	const struct troupe_answer *answer)
+{
+	if (answer->code == TROUPE_OK || answer->code == TROUPE_NOT_FOUND) {
+		piece->is_new = piece->entity_bytes > AC_IMPORT_TRIAL_BYTES;
+		if (piece->is_new) {
+			tr_diagnostics_notice(transfer->is.report, 0,
+				"%s/%s: only its first 64 MiB are tried out; run `troupe rehearse` "
+				"afterwards",
+				piece->type, piece->id);
+		}
+		piece->count = 0;
+	} else if (answer->code == TROUPE_QUARANTINED || answer->code == TROUPE_INTERNAL ||
+		   answer->code == TROUPE_CONFLICT) {
+		const char *named = strstr(answer->error, "event ");
+		const uint64_t seq =
+			named != NULL ? strtoull(named + strlen("event "), NULL, 10) : 0;
+		tr_diagnostics_problem(transfer->is.report,
+			seq >= piece->next_seq ? transfer_event_at(piece, seq).offset : 0,
+			"%s/%s: %s%s", piece->type, piece->id, answer->error,
+			strstr(answer->error, "with its zone") != NULL
+				? "; --data-time-zone names a missing one"
+				: "");
+		piece->refused = true;
+		piece->count = 0;
+	}
+	return piece->count == 0;
 }
 
 /* Updates a piece (one call's worth of an entity's events) from the response to its call. Returns
@@ -201,12 +288,17 @@ static void transfer_take_deleted(struct tr_transfer *transfer, struct transfer_
 static bool transfer_take(struct tr_transfer *transfer, struct transfer_piece *piece,
 	const struct troupe_answer *answer)
 {
+	if (transfer->is.mode == TR_TRANSFER_TRIES) {
+		return transfer_take_trial(transfer, piece, answer);
+	}
 	if (answer->code == TROUPE_OK && transfer_is_reading(piece)) {
 		return transfer_compare(transfer, piece, tr_payload(answer));
 	}
 	if (answer->code == TROUPE_OK) {
-		piece->is_new = transfer->options->dry_run;
-		transfer_pass(piece, piece->count, &transfer->counts->written);
+		piece->is_new = transfer->is.mode == TR_TRANSFER_COMPARES;
+		transfer_note_cause(
+			transfer, piece, (struct pr_shard_offset){answer->shard, answer->offset});
+		transfer_pass(piece, piece->count, &transfer->is.counts->written);
 	} else if (answer->code == TROUPE_CONFLICT) {
 		transfer_take_conflict(transfer, piece, answer->seq);
 	} else if (answer->code == TROUPE_NOT_FOUND && answer->seq > 0) {
@@ -236,10 +328,26 @@ static void transfer_hear(void *arg, uint32_t index, const struct troupe_answer 
 /* Builds the next call for a piece (consecutive events of one entity). A dry run sends the import
  * command without its events, so that nothing is written but the response is the same. */
 static struct troupe_call transfer_call(
-	const struct tr_transfer *transfer, const struct transfer_piece *piece, uint8_t request[32])
+	struct tr_transfer *transfer, const struct transfer_piece *piece)
 {
-	const struct tr_options *options = transfer->options;
+	uint8_t *request = transfer->request;
+	const struct tr_options *options = transfer->is.options;
 	struct troupe_call call = {.type = piece->type, .id = piece->id};
+	if (transfer->is.mode == TR_TRANSFER_TRIES) {
+		const struct pr_page page = {.position = rt_bytes_str(transfer->trial_name),
+			.next_seq = piece->first_seq,
+			.more = transfer->has_more &&
+				piece == &transfer->pieces[transfer->piece_count - 1] &&
+				piece->entity_bytes <= AC_IMPORT_TRIAL_BYTES};
+		call.kind = TROUPE_STATE;
+		call.name = AC_IMPORT_COMMAND;
+		call.payload = request;
+		call.payload_size =
+			(size_t)(pr_page_rest_put(rt_bytes_put(request, piece->rest), &page) -
+				 request);
+		call.expected = -1;
+		return call;
+	}
 	if (transfer_is_reading(piece)) {
 		Troupe__ReadEvents read = TROUPE__READ_EVENTS__INIT;
 		read.from_seq = piece->next_seq;
@@ -252,7 +360,8 @@ static struct troupe_call transfer_call(
 	}
 	call.name = options->import.react ? AC_IMPORT_AND_REACT_COMMAND : AC_IMPORT_COMMAND;
 	call.payload = piece->rest.data;
-	call.payload_size = options->dry_run ? 0 : piece->rest.size;
+	call.depends_on = transfer->is.mode == TR_TRANSFER_CHAINS ? transfer->depends_on : NULL;
+	call.payload_size = transfer->is.mode == TR_TRANSFER_COMPARES ? 0 : piece->rest.size;
 	call.expected = piece->skips ? 0 : (int64_t)piece->next_seq - 1;
 	return call;
 }
@@ -262,7 +371,6 @@ static struct troupe_call transfer_call(
 static bool transfer_step(struct tr_transfer *transfer, bool may_batch)
 {
 	struct tr_call_group group;
-	uint8_t request[32];
 	bool any = false;
 	transfer->progressed = false;
 	transfer->code = TROUPE_OK;
@@ -272,12 +380,12 @@ static bool transfer_step(struct tr_transfer *transfer, bool may_batch)
 		if (piece->count == 0) {
 			continue;
 		}
-		const struct troupe_call call = transfer_call(transfer, piece, request);
+		const struct troupe_call call = transfer_call(transfer, piece);
 		if (may_batch && call.kind == TROUPE_EVENTS &&
 			piece->rest.size <= BATCHED_READ_BYTES) {
-			tr_call_group_send_read(&group, transfer->client, &call, i);
+			tr_call_group_send_read(&group, transfer->is.client, &call, i);
 		} else {
-			tr_call_group_send(&group, transfer->client, &call, i);
+			tr_call_group_send(&group, transfer->is.client, &call, i);
 		}
 		any = true;
 	}
@@ -301,22 +409,23 @@ enum tr_exit tr_transfer_flush(struct tr_transfer *transfer)
 			may_batch = false;
 			continue;
 		}
-		uint8_t request[32];
 		const struct troupe_call call =
-			transfer_call(transfer, &transfer->pieces[transfer->failed], request);
+			transfer_call(transfer, &transfer->pieces[transfer->failed]);
 		const struct troupe_answer answer = {
 			.code = transfer->code, .error = transfer->error};
-		tr_diagnostics_clear_progress(transfer->report);
+		tr_diagnostics_clear_progress(transfer->is.report);
 		return answer.code == TROUPE_OK ? tr_client_malformed()
-						: tr_client_report(transfer->options,
-							  transfer->client, &call, &answer);
+						: tr_client_report(transfer->is.options,
+							  transfer->is.client, &call, &answer);
 	}
 	if (transfer->piece_count > 0) {
 		transfer->last = transfer->pieces[transfer->piece_count - 1];
 	}
 	transfer->piece_count = 0;
 	transfer->size = 0;
-	return TR_DONE;
+	transfer->has_more = false;
+	return transfer->is.mode == TR_TRANSFER_CHAINS && transfer->last.refused ? TR_REFUSED
+										 : TR_DONE;
 }
 
 static void transfer_begin_piece(
@@ -325,10 +434,12 @@ static void transfer_begin_piece(
 	struct transfer_piece *piece = &transfer->pieces[transfer->piece_count++];
 	*piece = (struct transfer_piece){.rest = rt_bytes_of(transfer->bytes + transfer->size, 0),
 		.next_seq = event->seq,
+		.first_seq = goes_on ? transfer->last.first_seq : event->seq,
+		.entity_bytes = goes_on ? transfer->last.entity_bytes : 0,
 		.stored_seq = goes_on ? transfer->last.stored_seq : 0};
 	rt_bytes_put(piece->type, event->type);
 	rt_bytes_put(piece->id, event->id);
-	transfer->counts->entities += !goes_on;
+	transfer->is.counts->entities += !goes_on;
 }
 
 enum tr_exit tr_transfer_add(struct tr_transfer *transfer, const struct pr_event *event)
@@ -343,9 +454,12 @@ enum tr_exit tr_transfer_add(struct tr_transfer *transfer, const struct pr_event
 		rt_bytes_is(event->id, open->id) && rt_bytes_is(event->type, open->type);
 	if (transfer->piece_count > 0 &&
 		(goes_on ? open->count == AC_IMPORT_EVENTS_MAX ||
-					open->rest.size + size + PR_EVENT_HEAD > PR_PAYLOAD_MAX
+					open->rest.size + size + PR_EVENT_HEAD + PAGE_REST_BYTES >
+						PR_PAYLOAD_MAX
 			 : transfer->piece_count == ROUND_PIECES ||
+					transfer->is.mode == TR_TRANSFER_CHAINS ||
 					transfer->size + PR_PAYLOAD_MAX > ROUND_BYTES)) {
+		transfer->has_more = goes_on;
 		const enum tr_exit code = tr_transfer_flush(transfer);
 		if (code != TR_DONE) {
 			return code;
@@ -353,8 +467,8 @@ enum tr_exit tr_transfer_add(struct tr_transfer *transfer, const struct pr_event
 	}
 	if (goes_on && transfer->piece_count == 0 &&
 		(transfer->last.refused || transfer->last.is_new)) {
-		++*(transfer->last.refused ? &transfer->counts->refused
-					   : &transfer->counts->written);
+		++*(transfer->last.refused ? &transfer->is.counts->refused
+					   : &transfer->is.counts->written);
 		return TR_DONE;
 	}
 	if (!goes_on || transfer->piece_count == 0) {
@@ -365,6 +479,7 @@ enum tr_exit tr_transfer_add(struct tr_transfer *transfer, const struct pr_event
 	transfer->size = (size_t)(end - transfer->bytes);
 	piece->rest.size = (size_t)(end - piece->rest.data);
 	piece->count++;
+	piece->entity_bytes += size;
 	piece->ends_deleted = ac_event_is_deleted(event->manifest);
 	return TR_DONE;
 }

@@ -11,6 +11,7 @@
 #ifndef CMD_TROUPE_IMPORT_TRANSFER_H
 #define CMD_TROUPE_IMPORT_TRANSFER_H
 
+#include "cmd/troupe/import/replace.h"
 #include "cmd/troupe/import/types.h"
 
 struct tr_transfer_counts {
@@ -22,11 +23,28 @@ struct tr_transfer_counts {
 
 struct tr_transfer;
 
-/* Creates a transfer, which sends imported events to the cluster and adds their numbers to *counts.
- * The arguments must outlive the transfer. */
-struct tr_transfer *tr_transfer_new(const struct tr_options *options, struct troupe_client *client,
-	const struct tr_types *types, struct tr_diagnostics *report,
-	struct tr_transfer_counts *counts);
+enum tr_transfer_mode {
+	TR_TRANSFER_TRIES, /* has the aggregates replay the events (actors/entity/import_trial.h) */
+	TR_TRANSFER_COMPARES,
+	TR_TRANSFER_WRITES,
+	/* Writes one piece at a time, each with the earlier ones as its causes. It stops at the first
+	 * entity that is refused, whose later events it would not recognize. */
+	TR_TRANSFER_CHAINS
+};
+
+/* What the members point to must outlive the transfer. */
+struct tr_transfer_options {
+	enum tr_transfer_mode mode;
+	const struct tr_options *options;
+	struct troupe_client *client;
+	const struct tr_types *types;
+	struct tr_diagnostics *report;
+	struct tr_transfer_counts *counts;
+	/* If set, collects the entities that are refused or deleted, and whole in the input. */
+	struct tr_replacement *replacement;
+};
+
+struct tr_transfer *tr_transfer_new(const struct tr_transfer_options *given);
 void tr_transfer_free(struct tr_transfer *transfer);
 
 /* Buffers the next event from tr_history_next. An entity that cannot be imported is reported as a

@@ -8,8 +8,12 @@
 #include "actors/catalog/catalog.h"
 #include "actors/catalog/releases.h"
 #include "cmd/suggest.h"
+#include "cmd/text.h"
+#include "cmd/troupe/import/respell.h"
+#include "cmd/troupe/import/values.h"
 #include "cmd/troupe/terminal.h"
 #include "proto/json_load.h"
+#include "proto/json_spans.h"
 #include "proto/json_value.h"
 #include "proto/validate.h"
 #include "runtime/base/array.h"
@@ -23,6 +27,7 @@
 struct import_type {
 	char name[PR_TYPE_MAX + 1];
 	const struct ac_type *type; /* NULL if the cluster has no type of this name */
+	bool has_workers;
 	/* For each event type, true once a notice has said that a version cannot be checked. */
 	bool unchecked[AC_RELEASE_MESSAGES];
 };
@@ -31,6 +36,7 @@ struct tr_types {
 	const struct tr_options *options;
 	struct troupe_client *client;
 	struct tr_diagnostics *report;
+	const struct rt_zone *zone;
 	struct ac_registry *registry;
 	struct import_type *known;
 	size_t count, cap;
@@ -41,11 +47,12 @@ struct tr_types {
 };
 
 struct tr_types *tr_types_new(const struct tr_options *options, struct troupe_client *client,
-	struct tr_diagnostics *report)
+	const struct rt_zone *zone, struct tr_diagnostics *report)
 {
 	struct tr_types *types = RT_MUST(malloc(sizeof(*types)));
 	*types = (struct tr_types){.options = options,
 		.client = client,
+		.zone = zone,
 		.report = report,
 		.registry = RT_MUST(ac_registry_new())};
 	rt_arena_init(&types->arena, 0, 0);
@@ -66,7 +73,29 @@ enum tr_exit tr_types_exit(const struct tr_types *types)
 	return types->code;
 }
 
+bool tr_types_has_workers(const struct tr_types *types, struct rt_bytes name)
+{
+	bool has = false;
+	for (size_t i = 0; !has && i < types->count; i++) {
+		has = types->known[i].has_workers &&
+		      (name.size == 0 || rt_bytes_is(name, types->known[i].name));
+	}
+	return has;
+}
+
 /* ---- declarations ---- */
+
+static enum tr_exit types_fetch_place(struct tr_types *types, struct import_type *known)
+{
+	const struct troupe_call call =
+		tr_json_call(TROUPE_TYPES, known->name, NULL, NULL, (struct rt_bytes){0});
+	json_t *list;
+	const enum tr_exit code = tr_client_fetch(types->options, types->client, &call, &list);
+	known->has_workers =
+		cmd_flag_of(json_array_get(json_object_get(list, "types"), 0), "workers");
+	json_decref(list);
+	return code;
+}
 
 static enum tr_exit types_declare(
 	struct tr_types *types, struct import_type *known, struct rt_bytes json)
@@ -118,6 +147,7 @@ static enum tr_exit types_fetch(struct tr_types *types, struct import_type *know
 	tr_diagnostics_clear_progress(types->report);
 	if (troupe_client_call(types->client, &call, &answer) == TROUPE_OK) {
 		code = types_probe(types, known->name);
+		code = code == TR_DONE ? types_fetch_place(types, known) : code;
 		code = code == TR_DONE ? types_declare(types, known, tr_payload(&answer)) : code;
 	} else if (answer.code != TROUPE_NOT_FOUND) {
 		code = tr_client_report(types->options, types->client, &call, &answer);
@@ -247,21 +277,18 @@ static const struct ac_type *types_find_shape(
 /* Appends ", found VALUE" for a path such as "lines.sku", unless it crosses a list or map. */
 static void types_add_found(struct rt_bytes payload, const char *path, struct pr_buffer *out)
 {
-	json_t *object = NULL;
-	struct rt_errinfo info;
-	const json_t *value = pr_json_load(payload, &object, &info) == RT_OK ? object : NULL;
+	struct rt_bytes value = rt_text_trim(payload);
+	struct rt_arena arena;
+	rt_arena_init(&arena, 0, 0);
 	for (const char *at = path; *at != '\0'; at += *at == '.') {
 		const size_t size = strcspn(at, ".");
-		value = json_object_getn(value, at, size);
+		value = pr_json_child(value, rt_bytes_of(at, size), &arena);
 		at += size;
 	}
-	char *text = value != NULL ? json_dumps(value, JSON_COMPACT | JSON_ENCODE_ANY) : NULL;
-	if (text != NULL) {
-		pr_buffer_printf(out, ", found %.*s",
-			RT_BYTES_ARG(rt_text_truncate(rt_bytes_str(text), 60)));
+	if (value.size > 0) {
+		pr_buffer_printf(out, ", found %.*s", RT_BYTES_ARG(rt_text_truncate(value, 60)));
 	}
-	free(text);
-	json_decref(object);
+	rt_arena_done(&arena);
 }
 
 static rt_err types_fail_fields(
@@ -280,6 +307,9 @@ static rt_err types_fail_fields(
 			why->cause == AC_MISREAD_VALUE ? "a value of the enum" : "the type",
 			RT_BYTES_ARG(event->type));
 		types_add_found(event->payload, why->path, &text);
+		if (why->format != NULL && why->format[0] != '\0') {
+			pr_buffer_printf(&text, "; the field is a %s", why->format);
+		}
 	}
 	(void)rt_errinfo_set(info, RT_E_INVAL, "%.*s", (int)text.size, text.data);
 	pr_buffer_clear(&text);
@@ -296,11 +326,15 @@ static rt_err types_encode_json(struct tr_types *types, struct import_type *know
 			tr_found_of(event->payload).text);
 	}
 	RT_TRY(pr_json_take_object(&types->arena, &event->payload, &hash, info));
+	const struct ac_type *declaring = types_find_shape(types, known->type, event);
+	if (declaring != NULL) {
+		event->payload =
+			tr_respell(declaring, event, types->zone, types->report, &types->arena);
+	}
 	const struct ac_message message = {.kind = AC_MESSAGE_EVENT,
 		.name = event->manifest,
 		.payload = event->payload,
 		.version = event->version};
-	const struct ac_type *declaring = types_find_shape(types, known->type, event);
 	bool *unchecked = &known->unchecked[ac_type_event(known->type, event->manifest)];
 	if (declaring == NULL && !*unchecked) {
 		*unchecked = true;
@@ -372,6 +406,24 @@ static uint64_t types_hash(const ProtobufCMessageDescriptor *message, struct rt_
 	return hash;
 }
 
+/* Returns true if `other` has the data of `given` in another spelling, as an earlier release has
+ * imported it. */
+static bool types_is_respelt(const struct tr_types *types, const struct ac_type *type,
+	const struct pr_event *given, const struct pr_event *other)
+{
+	struct tr_diagnostics silent = {0};
+	struct rt_arena arena;
+	if (ac_type_declaration(type)->protobuf || types->options->import.replace ||
+		ac_event_is_deleted(given->manifest)) {
+		return false;
+	}
+	rt_arena_init(&arena, 0, 0);
+	const bool is = types_hash(NULL, given->payload) ==
+			types_hash(NULL, tr_respell(type, other, NULL, &silent, &arena));
+	rt_arena_done(&arena);
+	return is;
+}
+
 const char *tr_types_compare(
 	const struct tr_types *types, const struct pr_event *given, const struct pr_event *other)
 {
@@ -387,12 +439,15 @@ const char *tr_types_compare(
 			ac_type_declaration(type)->protobuf && !ac_event_is_deleted(given->manifest)
 				? types_message(type, given)
 				: NULL;
-		if (types_hash(message, given->payload) != types_hash(message, other->payload)) {
+		if (types_hash(message, given->payload) != types_hash(message, other->payload) &&
+			!types_is_respelt(types, type, given, other)) {
 			return "data";
 		}
 	}
 	if (!rt_bytes_equal(given->metadata, other->metadata) &&
-		types_hash(NULL, given->metadata) != types_hash(NULL, other->metadata)) {
+		types_hash(NULL, given->metadata) != types_hash(NULL, other->metadata) &&
+		(types->options->import.replace ||
+			!tr_value_is_older_metadata(given->metadata, other->metadata))) {
 		return "metadata";
 	}
 	return given->time_ms != other->time_ms                                    ? "time"

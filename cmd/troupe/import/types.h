@@ -11,6 +11,7 @@
 
 #include "cmd/troupe/client.h"
 #include "cmd/troupe/import/diagnostics.h"
+#include "runtime/calendar/zone.h"
 
 /* The size limit of an event's encoded data. It leaves space in a call for the other fields. */
 #define TR_IMPORT_DATA_MAX (250u * 1024u)
@@ -18,9 +19,9 @@
 struct tr_types;
 
 /* Creates the object that checks and encodes imported events by their types' declarations. The
- * arguments must outlive it. */
+ * arguments must outlive it. `zone` is that of the times in the data that name none, or NULL. */
 struct tr_types *tr_types_new(const struct tr_options *options, struct troupe_client *client,
-	struct tr_diagnostics *report);
+	const struct rt_zone *zone, struct tr_diagnostics *report);
 void tr_types_free(struct tr_types *types);
 
 /* Checks an event, and replaces its JSON payload by the stored form, which is valid until the next
@@ -30,6 +31,8 @@ void tr_types_free(struct tr_types *types);
 RT_NODISCARD rt_err tr_types_encode(
 	struct tr_types *types, struct pr_event *event, struct rt_errinfo *info);
 enum tr_exit tr_types_exit(const struct tr_types *types);
+/* Returns true if workers run the type of an accepted event or, for an empty name, any such type. */
+bool tr_types_has_workers(const struct tr_types *types, struct rt_bytes name);
 
 /* Compares by value an event that tr_types_encode has accepted with another of the same entity.
  * Returns the first column in which they differ, or NULL. Tags count only if `given` has some. */

@@ -4,6 +4,7 @@
 #include <ctype.h>
 #include <stdlib.h>
 #include <strings.h>
+#include <time.h>
 
 #include "actors/module/out.h"
 #include "cmd/cells.h"
@@ -11,6 +12,7 @@
 #include "cmd/troupe/options.h"
 #include "proto/buffer_fields.h"
 #include "proto/json_load.h"
+#include "proto/json_spans.h"
 #include "proto/metadata.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/text.h"
@@ -149,8 +151,12 @@ static const char *value_take_day(const char *text, int32_t *out_day)
 	return cmd_cell_day(date, out_day) ? clock : NULL;
 }
 
-static rt_err value_date_and_time(
-	struct rt_bytes cell, const struct rt_zone *zone, uint64_t *out_ms, struct rt_errinfo *info)
+struct value_time {
+	int64_t local_ms, offset_s;
+};
+
+static rt_err value_date_and_time(struct rt_bytes cell, const struct rt_zone *zone,
+	struct value_time *out, struct rt_errinfo *info)
 {
 	static const char expected[] = "a time such as 2026-11-29T12:00:00Z, or Unix milliseconds";
 	int32_t day = 0;
@@ -177,9 +183,71 @@ static rt_err value_date_and_time(
 		return value_fail(cell, "a time that the zone has exactly once",
 			"its clocks were changed then, so add the offset", info);
 	}
-	const int64_t ms = (day * DAY_S - offset_s) * 1000 + clock_ms;
-	*out_ms = (uint64_t)ms;
-	return ms > 0 ? RT_OK : value_fail(cell, "a time after the start of 1970", "", info);
+	*out = (struct value_time){day * DAY_S * 1000 + clock_ms, offset_s};
+	return RT_OK;
+}
+
+/* Returns the digits after the seconds of a date and time. */
+static struct rt_bytes value_fraction(struct rt_bytes text)
+{
+	const uint8_t *colon = memchr(text.data, ':', text.size);
+	const size_t from =
+		colon != NULL ? (size_t)(colon - text.data) + strlen(":00:00.") : text.size;
+	size_t end = from;
+	if (from >= text.size || (text.data[from - 1] != '.' && text.data[from - 1] != ',')) {
+		return rt_bytes_str("");
+	}
+	while (end < text.size && isdigit(text.data[end])) {
+		end++;
+	}
+	return rt_bytes_of(text.data + from, end - from);
+}
+
+bool tr_value_is_below_ms(struct rt_bytes text)
+{
+	struct rt_bytes digits = value_fraction(text);
+	while (digits.size > 3 && digits.data[digits.size - 1] == '0') {
+		digits.size--;
+	}
+	return digits.size > 3;
+}
+
+bool tr_value_respell_time(struct rt_bytes text, const struct rt_zone *zone, struct pr_buffer *out)
+{
+	const struct rt_bytes fraction = value_fraction(text);
+	struct value_time read = {0};
+	struct rt_errinfo info;
+	struct tm parts;
+	if (memchr(text.data, ':', text.size) == NULL ||
+		value_date_and_time(text, zone, &read, &info) != RT_OK) {
+		return false;
+	}
+	const int minutes = (int)(read.offset_s / 60);
+	const time_t seconds =
+		(read.local_ms - (read.local_ms < 0 ? 999 : 0)) / 1000 - read.offset_s % 60;
+	(void)gmtime_r(&seconds, &parts);
+	pr_buffer_printf(out, "\"%04d-%02d-%02dT%02d:%02d:%02d%s%.*s", parts.tm_year + 1900,
+		parts.tm_mon + 1, parts.tm_mday, parts.tm_hour, parts.tm_min, parts.tm_sec,
+		fraction.size > 0 ? "." : "", RT_BYTES_ARG(fraction));
+	if (rt_bytes_has_suffix(text, "Z")) {
+		pr_buffer_str(out, "Z\"");
+	} else {
+		pr_buffer_printf(out, "%c%02d:%02d\"", minutes < 0 ? '-' : '+', abs(minutes) / 60,
+			abs(minutes) % 60);
+	}
+	return true;
+}
+
+bool tr_value_is_packed_time(struct rt_bytes cell)
+{
+	const char *at = rt_bytes_chars(cell);
+	/* Either the year has four digits, or there are seconds. */
+	const bool has_century = cell.size == 12 && (at[2] > '1' || at[4] < '2') &&
+				 (strncmp(at, "19", 2) == 0 || strncmp(at, "20", 2) == 0);
+	at += has_century ? 2 : 0;
+	return cell.size == 12 && value_take_part(&at, 2, 99) >= 0 &&
+	       value_take_part(&at, 2, 12) > 0 && value_take_part(&at, 2, 31) > 0 &&
+	       value_take_part(&at, 2, 23) >= 0 && value_take_part(&at, 2, 59) >= 0;
 }
 
 rt_err tr_value_time(
@@ -189,7 +257,12 @@ rt_err tr_value_time(
 	int32_t day;
 	if (cell.size == 0 || strspn(text, DIGITS ".,Ee+") < cell.size ||
 		(cell.size <= 10 && cmd_cell_day(text, &day))) {
-		return value_date_and_time(cell, zone, out_ms, info);
+		struct value_time read = {0};
+		RT_TRY(value_date_and_time(cell, zone, &read, info));
+		const int64_t ms = read.local_ms - read.offset_s * 1000;
+		*out_ms = (uint64_t)ms;
+		return ms > 0 ? RT_OK
+			      : value_fail(cell, "a time after the start of 1970", "", info);
 	}
 	RT_TRY(tr_value_number(cell, out_ms, info));
 	return *out_ms >= TR_TIMES_FROM_MS && *out_ms < YEAR_9999_MS
@@ -265,46 +338,97 @@ rt_err tr_value_tags(struct rt_bytes cell, struct pr_buffer *out, struct rt_erri
 
 /* ---- metadata ---- */
 
-static void value_add_member(struct pr_buffer *out, const char *key, const json_t *value)
+/* Returns the JSON value without the whitespace between its parts. */
+static struct rt_bytes value_compact(struct rt_bytes value, struct rt_arena *arena)
 {
-	pr_buffer_str(out, out->size > 1 ? "," : "");
-	pr_buffer_json_string(out, rt_bytes_str(key));
-	pr_buffer_str(out, ":");
-	char *printed = json_is_string(value)
-				? NULL
-				: RT_MUST(json_dumps(value, JSON_COMPACT | JSON_ENCODE_ANY |
-								    JSON_REAL_PRECISION(15)));
-	pr_buffer_json_string(out,
-		printed != NULL ? rt_bytes_str(printed)
-				: rt_bytes_of(json_string_value(value), json_string_length(value)));
-	free(printed);
+	uint8_t *text = RT_MUST(rt_arena_alloc(arena, value.size + 1));
+	size_t size = 0;
+	for (size_t at = 0, string_end = 0; at < value.size; at++) {
+		if (at >= string_end && value.data[at] == '"') {
+			string_end = pr_json_string_end(value, at) + 1;
+		}
+		text[size] = value.data[at];
+		size += at < string_end || value.data[at] > ' ';
+	}
+	return rt_bytes_of(text, size);
+}
+
+/* Appends the object's members with strings as values. */
+static rt_err value_add_members(struct rt_bytes object, struct pr_buffer *out,
+	struct rt_arena *arena, struct rt_errinfo *info)
+{
+	struct pr_metadata metadata;
+	for (struct pr_json_parts parts = pr_json_parts_of(object); pr_json_parts_next(&parts);) {
+		const struct rt_bytes key = pr_json_plain(parts.key, arena);
+		char alone[PR_METADATA_KEY_MAX + 8];
+		if (rt_bytes_is(parts.value, "null")) {
+			continue;
+		}
+		snprintf(alone, sizeof(alone), "{\"%.*s\":\"\"}", RT_BYTES_ARG(key));
+		if (pr_metadata_parse(rt_bytes_str(alone), &metadata, NULL) != RT_OK) {
+			return value_fail(key,
+				"a key with 1 to 64 of the characters A-Z a-z 0-9 _ . -",
+				"rename or drop it with --map", info);
+		}
+		pr_buffer_str(out, out->size > 1 ? "," : "");
+		pr_buffer_json_string(out, key);
+		pr_buffer_str(out, ":");
+		pr_buffer_json_string(out, pr_json_plain(value_compact(parts.value, arena), arena));
+	}
+	return RT_OK;
 }
 
 rt_err tr_value_metadata(struct rt_bytes cell, struct pr_buffer *out, struct rt_errinfo *info)
 {
 	struct pr_metadata metadata;
+	struct rt_arena arena;
 	json_t *object = NULL;
 	out->size = 0;
 	if (pr_metadata_parse(cell, &metadata, NULL) == RT_OK) {
 		pr_buffer_add(out, rt_bytes_chars(cell), metadata.count > 0 ? cell.size : 0);
 		return RT_OK;
 	}
-	RT_TRY(pr_json_load(cell, &object, info));
+	RT_TRY(pr_json_load_wide(cell, &object, info));
 	const bool is_object = json_is_object(object);
-	pr_buffer_str(out, "{");
-	for (void *at = json_object_iter(object); at != NULL;
-		at = json_object_iter_next(object, at)) {
-		if (!json_is_null(json_object_iter_value(at))) {
-			value_add_member(out, json_object_iter_key(at), json_object_iter_value(at));
-		}
-	}
-	pr_buffer_str(out, "}");
 	json_decref(object);
 	if (!is_object) {
 		return value_fail(cell, "a JSON object", "", info);
 	}
+	rt_arena_init(&arena, 0, 0);
+	pr_buffer_str(out, "{");
+	const rt_err err = value_add_members(rt_text_trim(cell), out, &arena, info);
+	pr_buffer_str(out, "}");
+	rt_arena_done(&arena);
 	out->size = out->size > 2 ? out->size : 0;
-	return pr_metadata_parse(rt_bytes_of(out->data, out->size), &metadata, info) == RT_OK
+	return err == RT_OK && pr_metadata_parse(
+				       rt_bytes_of(out->data, out->size), &metadata, info) == RT_OK
 		       ? RT_OK
 		       : RT_E_INVAL;
+}
+
+/* Returns true if `stored` is the JSON value `given` as releases before 0.22.0 printed it. */
+static bool value_is_reprinted(struct rt_bytes given, struct rt_bytes stored)
+{
+	json_t *value = json_loadb(rt_bytes_chars(given), given.size, JSON_DECODE_ANY, NULL);
+	char *text = json_dumps(value, JSON_COMPACT | JSON_ENCODE_ANY | JSON_REAL_PRECISION(15));
+	const bool is = text != NULL && rt_bytes_is(stored, text);
+	free(text);
+	json_decref(value);
+	return is;
+}
+
+bool tr_value_is_older_metadata(struct rt_bytes given, struct rt_bytes stored)
+{
+	struct pr_json_parts ours = pr_json_parts_of(given), theirs = pr_json_parts_of(stored);
+	struct rt_arena arena;
+	bool is = true;
+	rt_arena_init(&arena, 0, 0);
+	while (is && pr_json_parts_next(&ours)) {
+		is = pr_json_parts_next(&theirs) && rt_bytes_equal(ours.key, theirs.key) &&
+		     (rt_bytes_equal(ours.value, theirs.value) ||
+			     value_is_reprinted(pr_json_plain(ours.value, &arena),
+				     pr_json_plain(theirs.value, &arena)));
+	}
+	rt_arena_done(&arena);
+	return is && !pr_json_parts_next(&theirs);
 }

@@ -17,6 +17,13 @@ RT_NODISCARD rt_err tr_value_number(struct rt_bytes cell, uint64_t *out, struct 
 /* Parses Unix milliseconds, or a date and time. `zone` is the default time zone, or NULL. */
 RT_NODISCARD rt_err tr_value_time(struct rt_bytes cell, const struct rt_zone *zone,
 	uint64_t *out_ms, struct rt_errinfo *info);
+/* Appends a date and time as a JSON string in RFC 3339, with its own offset and all its digits.
+ * Returns false, and appends nothing, if the text is none. */
+bool tr_value_respell_time(struct rt_bytes text, const struct rt_zone *zone, struct pr_buffer *out);
+/* Returns true if a date and time has digits other than 0 below the millisecond. */
+bool tr_value_is_below_ms(struct rt_bytes text);
+/* Returns true if a number could be a date and time without separators, such as 202003041200. */
+bool tr_value_is_packed_time(struct rt_bytes cell);
 /* Parses a JSON list, a PostgreSQL array, or comma-separated words. Replaces the content of `out`
  * with the tags, encoded as in struct pr_event. */
 RT_NODISCARD rt_err tr_value_tags(
@@ -25,5 +32,7 @@ RT_NODISCARD rt_err tr_value_tags(
  * are not strings become their JSON text, and nulls are dropped. */
 RT_NODISCARD rt_err tr_value_metadata(
 	struct rt_bytes cell, struct pr_buffer *out, struct rt_errinfo *info);
+/* Returns true if an import before 0.22.0, which rounded numbers, has made `stored` of `given`. */
+bool tr_value_is_older_metadata(struct rt_bytes given, struct rt_bytes stored);
 
 #endif

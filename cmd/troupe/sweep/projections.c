@@ -6,6 +6,7 @@
  */
 #include <uv.h>
 
+#include "actors/call/inlet_calls.h"
 #include "actors/system/consumer_table.h"
 #include "cmd/text.h"
 #include "cmd/troupe/cluster/request.h"
@@ -282,6 +283,23 @@ void tr_consumers_drop_read_ahead(const struct tr_options *options)
 	json_decref(tr_client_try(options, &call));
 }
 
+static void consumers_name_inlets(const struct tr_options *options)
+{
+	const struct troupe_call call =
+		tr_json_call(TROUPE_QUERY, AC_INLETS_TYPE, "all", "List", rt_bytes_str("{}"));
+	json_t *listing = tr_client_try(options, &call), *one;
+	size_t i;
+	json_array_foreach(json_object_get(listing, "inlets"), i, one)
+	{
+		if (cmd_count_of(one, "parked") > 0) {
+			tr_terminal_error("inlet %s has parked messages, which may have the old "
+					  "values; see `troupe inlet parked %s --json`",
+				cmd_text_of(one, "name"), cmd_text_of(one, "name"));
+		}
+	}
+	json_decref(listing);
+}
+
 bool tr_consumers_reread(const struct tr_options *options)
 {
 	const struct troupe_call call = consumers_reread_call();
@@ -298,5 +316,6 @@ bool tr_consumers_reread(const struct tr_options *options)
 				  : TR_FAIL(false, "the consumers could not be listed");
 	consumers_name_unreached(json_object_get(listing, "consumers"));
 	json_decref(listing);
+	consumers_name_inlets(options);
 	return have;
 }

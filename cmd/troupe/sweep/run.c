@@ -407,10 +407,15 @@ static enum tr_exit sweeping_check_copies(
 	return code;
 }
 
+static uint64_t sweeping_new_id(void)
+{
+	return rt_clock_wall_ms() * 1000 + (uint64_t)getpid() % 1000;
+}
+
 enum tr_exit tr_sweep_run(const struct tr_options *options, Troupe__Sweeps__Start *start)
 {
 	struct sweeping *sweeping = sweeping_new(options, tr_client_open(options));
-	start->id = rt_clock_wall_ms() * 1000 + (uint64_t)getpid() % 1000;
+	start->id = sweeping_new_id();
 	enum tr_exit code = sweeping_plan(sweeping, *start);
 	if (code == TR_DONE && sweeping->changed_count > 0) {
 		code = sweeping_plan_runs(sweeping, start);
@@ -444,6 +449,17 @@ enum tr_exit tr_sweep_run(const struct tr_options *options, Troupe__Sweeps__Star
 		code = tr_sweeping_await(sweeping, start);
 	}
 	code = code == TR_DONE ? sweeping->code : code;
+	sweeping_free(sweeping);
+	return code;
+}
+
+enum tr_exit tr_sweep_quietly(const struct tr_options *options, struct troupe_client *client)
+{
+	Troupe__Sweeps__Start start = TROUPE__SWEEPS__START__INIT;
+	struct sweeping *sweeping = sweeping_new(options, client);
+	start.id = sweeping_new_id();
+	start.now = true;
+	const enum tr_exit code = sweeping_plan(sweeping, start);
 	sweeping_free(sweeping);
 	return code;
 }

@@ -37,6 +37,8 @@ bool tr_sweep_has_reason(const struct tr_options *options);
 /* Runs a sweep and prints what it removes. Except in a dry run, waits until all replicas have
  * applied the sweep. Sets start->id. */
 enum tr_exit tr_sweep_run(const struct tr_options *options, Troupe__Sweeps__Start *start);
+/* Runs a sweep with `now`, without printing its counts or waiting for the replicas. */
+enum tr_exit tr_sweep_quietly(const struct tr_options *options, struct troupe_client *client);
 
 /* ---- subjects.c ---- */
 

@@ -15,10 +15,10 @@
 const char *const td_alert_kinds[TD_ALERT_KINDS] = {"histories_diverged", "majority_lost",
 	"disk_full", "data_damaged", "node_down", "redundancy_low", "node_slow", "overloaded",
 	"process_stopped", "worker_missing", "calls_unserved", "workers_saturated",
-	"projection_stuck", "outlet_stuck", "quarantined", "states_differ", "entities_locked",
-	"timers_stuck", "effects_unsent", "effects_parked", "sweep_stuck", "scrub_overdue",
-	"certificate_ending", "token_expiring", "clock_off", "versions_differ", "catalog_filling",
-	"backup_stalled", "issuer_unreachable"};
+	"projection_stuck", "outlet_stuck", "inlet_stuck", "quarantined", "states_differ",
+	"entities_locked", "timers_stuck", "effects_unsent", "effects_parked", "sweep_stuck",
+	"scrub_overdue", "certificate_ending", "token_expiring", "clock_off", "versions_differ",
+	"catalog_filling", "backup_stalled", "issuer_unreachable"};
 
 /* only this many alerts are checked for duplicates, to keep the cost linear */
 #define ALIKE_WITHIN 256u

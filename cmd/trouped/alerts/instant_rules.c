@@ -375,6 +375,28 @@ static void instant_catalog(const json_t *catalog, struct td_alert_list *out)
 	}
 }
 
+static void instant_inlets(const json_t *inlets, struct td_alert_list *out)
+{
+	const uint64_t patience_ms = 10000; /* a fail-over takes half as long */
+	for (size_t i = 0; i < json_array_size(inlets); i++) {
+		const json_t *inlet = json_array_get(inlets, i);
+		const char *name = cmd_text_of(inlet, PR_FIELD(name));
+		if (!cmd_text_is(inlet, PR_FIELD(state), "running") &&
+			!cmd_text_is(inlet, PR_FIELD(state), "paused") &&
+			cmd_count_of(inlet, PR_FIELD(stateMs)) >= patience_ms) {
+			td_alert_list_add(out, TD_INLET_STUCK,
+				"The inlet %s takes no messages; for the cause: troupe inlet "
+				"status %s",
+				name, name);
+		} else if (cmd_count_of(inlet, PR_FIELD(parked)) > 0) {
+			td_alert_list_add(out, TD_INLET_STUCK,
+				"The inlet %s has parked messages; for the causes: troupe inlet "
+				"parked %s",
+				name, name);
+		}
+	}
+}
+
 void td_instant_rules_check(
 	const json_t *status, const struct td_alert_subject *subject, struct td_alert_list *out)
 {
@@ -396,6 +418,7 @@ void td_instant_rules_check(
 	instant_quarantined(json_object_get(status, PR_FIELD(threads)), subject, out);
 	instant_tokens(json_object_get(status, PR_FIELD(tokens)), out);
 	instant_issuers(json_object_get(status, PR_FIELD(issuers)), subject, out);
+	instant_inlets(json_object_get(status, PR_FIELD(inlets)), out);
 	instant_versions(json_object_get(status, PR_FIELD(otherVersions)), out);
 	instant_catalog(json_object_get(status, PR_FIELD(catalog)), out);
 }

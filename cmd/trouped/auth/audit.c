@@ -10,6 +10,7 @@
 #include "actors/system/progress.h"
 #include "cmd/trouped/auth/auth_core.h"
 #include "proto/consumers.pb-c.h"
+#include "proto/inlets.pb-c.h"
 #include "proto/runs.pb-c.h"
 #include "proto/timers.pb-c.h"
 #include "proto/utf8.h"
@@ -105,6 +106,7 @@ static const ProtobufCMessageDescriptor *audit_message_of(const struct ac_call *
 	       : call->operation == AC_OP_SWEEPS_KEEP     ? &troupe__sweeps__rule__descriptor
 	       : call->operation == AC_OP_SWEEPS_CONCLUDE ? &troupe__sweeps__outcome__descriptor
 	       : server == AC_BY_SWEEPS                   ? &troupe__sweeps__start__descriptor
+	       : server == AC_BY_INLETS                   ? &troupe__inlets__ask__descriptor
 	       : server == AC_BY_TIMERS                   ? &troupe__timers__ask__descriptor
 	       : server == AC_BY_CONSUMERS                ? &troupe__consumers__ask__descriptor
 	       : server == AC_BY_RUNS && call->operation <= AC_OP_RUNS_CONTINUE
@@ -191,7 +193,7 @@ static void audit_detail(const struct ac_call *call, char out[DETAIL_TEXT])
 				       said, &text, &info) == RT_OK;
 		const enum ac_server server = ac_call_server(call);
 		if (printed && (server == AC_BY_TIMERS || server == AC_BY_CONSUMERS ||
-				       server == AC_BY_RUNS)) {
+				       server == AC_BY_RUNS || server == AC_BY_INLETS)) {
 			audit_drop_defaults(&text);
 		}
 		said = rt_bytes_of(text.data, printed ? text.size : 0);
@@ -315,6 +317,8 @@ bool td_audit_applies(const struct ac_call *call)
 	case AC_OP_IMPORT:
 	case AC_OP_IMPORT_REACT:
 		return in->payload.size == 0 && in->expected == 0;
+	case AC_OP_RETRACT:
+		return in->expected == 0;
 	case AC_OP_LOG_END:
 		return rt_bytes_is(in->id, SH_LOG_META) && !rt_bytes_is(in->payload, SH_LOG_AGAIN);
 	default:

@@ -54,6 +54,7 @@ static const struct section sections[] = {
 	/* In this section, a process manager's entry needs the permission `process`, not
 	 * `projection`. */
 	{PR_FIELD(consumers), AC_MAY_PROJECTION, true, false},
+	{PR_FIELD(inlets), AC_MAY_INLET, true, false},
 	{PR_FIELD(workerTypes), AC_MAY_EVENTS, true, false},
 	/* the section that `troupe release list` shows */
 	{PR_FIELD(types), AC_MAY_EVENTS, true, false},
@@ -90,6 +91,7 @@ static const struct {
 	{"projection_stuck", "A projection has stopped, is stalled or lacks events",
 		AC_MAY_PROJECTION},
 	{"outlet_stuck", "An outlet has stopped, is stalled or has no node", AC_MAY_PROJECTION},
+	{"inlet_stuck", "An inlet takes no messages, or has parked some", AC_MAY_INLET},
 	{"quarantined", "An entity is quarantined", AC_MAY_EVENTS},
 	{"entities_locked", "Entities are locked by transactions that wait for another shard",
 		AC_MAY_EVENTS},

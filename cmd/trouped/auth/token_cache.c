@@ -31,15 +31,16 @@ static struct rt_bytes principal_print_rights(const struct td_principal *princip
 
 /* Hashes the expanded permissions, so the preset `read` and its four permissions have the same
  * hash. Stored records contain the hash, so it must not change between releases. It therefore
- * leaves out `erase`, which the preset `admin` has not always included. */
+ * leaves out `erase` and `inlet`, which the presets have not always included. */
 static uint32_t principal_hash_permissions(const struct td_principal *principal)
 {
 	uint64_t sum = 0;
 	for (uint32_t i = 0; i < principal->right_count; i++) {
 		char right[AC_PERMISSION_TEXT];
 		ac_permission_print(&principal->rights[i], right);
-		sum += principal->rights[i].verb != AC_MAY_ERASE ? rt_hash(right, strlen(right))
-								 : 0;
+		const enum ac_verb verb = principal->rights[i].verb;
+		sum += verb != AC_MAY_ERASE && verb != AC_MAY_INLET ? rt_hash(right, strlen(right))
+								    : 0;
 	}
 	return (uint32_t)sum | 1;
 }

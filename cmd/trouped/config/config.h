@@ -95,6 +95,7 @@ struct td_config {
 		char *secrets, *authorities; /* file paths; NULL if not given */
 		uint64_t limit;
 	} effects;
+	char *inlet_secrets; /* a file path; NULL if not given */
 
 	/* The following fields can be set only on the command line. */
 	char *file;

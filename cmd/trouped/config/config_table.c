@@ -138,7 +138,8 @@ const struct td_setting td_settings[] = {
 		"write role also leases effects there (default: this node)"},
 	{HEADING, .help = "Effects"},
 	{"effects-allow", TD_LIST, TD_ANYWHERE, AT(effects.allow), 0, 0, "HOST[:PORT],...",
-		"hosts that effects and outlets may connect to: names, *.DOMAIN, IP addresses or "
+		"hosts that effects, outlets and inlets may connect to: names, *.DOMAIN, IP "
+		"addresses or "
 		"networks; ports 80 and 443 unless a port is given (default: none)"},
 	{"effects-secrets", TD_TEXT, TD_ANYWHERE, AT(effects.secrets), 0, 0, "FILE",
 		"file with secret headers and signing keys for each destination"},
@@ -146,6 +147,8 @@ const struct td_setting td_settings[] = {
 		"PEM file of the CAs that verify destinations (default: the system's)"},
 	{"effects-limit", TD_NUMBER, TD_ANYWHERE, AT(effects.limit), 1, 256, "N",
 		"maximum requests in flight from this node to one destination (default: 16)"},
+	{"inlet-secrets", TD_TEXT, TD_ANYWHERE, AT(inlet_secrets), 0, 0, "FILE",
+		"file with the signing secrets of the webhooks that inlets receive"},
 	{HEADING, .help = "Observability"},
 	{"log-level", TD_LEVEL, TD_ANYWHERE, AT(log_level), 0, 0, "LEVEL",
 		"debug, info, warn, error or off (default: info)"},

@@ -171,6 +171,11 @@ rt_err td_effects_start(struct td_effects *effects, uint32_t shard_count, struct
 			     : rt_errinfo_set(info, RT_E_NOMEM, "cannot start the effects thread");
 }
 
+const struct td_attempts *td_effects_attempts(const struct td_effects *effects)
+{
+	return effects != NULL ? &effects->tries : NULL;
+}
+
 void td_effects_stop(struct td_effects *effects)
 {
 	if (effects != NULL && effects->runs) {

@@ -46,9 +46,11 @@ RT_NODISCARD rt_err td_effects_new(
  * yet. Returns RT_E_NOMEM if the thread cannot be started. */
 RT_NODISCARD rt_err td_effects_start(
 	struct td_effects *effects, uint32_t shard_count, struct rt_errinfo *info);
-/* Stops sending effects and releases the leases. This function and the next two accept NULL. */
+/* Stops sending effects and releases the leases. This function and the later ones accept NULL. */
 void td_effects_stop(struct td_effects *effects);
 void td_effects_free(struct td_effects *effects);
+/* Returns what holds the allowlist and the paths of the secrets and CAs, which never change; or NULL. */
+const struct td_attempts *td_effects_attempts(const struct td_effects *effects);
 /* Appends the status field "effects":{...}, followed by a comma. */
 void td_effects_status(struct td_effects *effects, struct pr_buffer *fields);
 

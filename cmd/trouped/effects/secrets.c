@@ -26,8 +26,7 @@
 
 /* ---- reading ---- */
 
-/* Decodes base64, with or without padding. Returns false if it is malformed or too long. */
-static bool secrets_decode(const char *text, struct td_secret *out)
+bool td_secret_decode(const char *text, struct td_secret *out)
 {
 	static const char digits[] =
 		"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
@@ -51,7 +50,8 @@ static bool secrets_decode(const char *text, struct td_secret *out)
 static const char *secrets_read_key(const char *text, struct td_secret *out)
 {
 	if (strncmp(text, KEY_PREFIX, strlen(KEY_PREFIX)) != 0 ||
-		!secrets_decode(text + strlen(KEY_PREFIX), out) || out->key_size < KEY_BYTES_MIN) {
+		!td_secret_decode(text + strlen(KEY_PREFIX), out) ||
+		out->key_size < KEY_BYTES_MIN) {
 		return "a signing key must be " KEY_PREFIX " followed by 24 to 64 bytes in base64";
 	}
 	out->text = RT_MUST(strdup(text));

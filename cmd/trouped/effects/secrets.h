@@ -32,6 +32,10 @@ struct td_secret {
 	const char *warning; /* why the header may contain a mistake; NULL if it looks right */
 };
 
+/* Decodes base64, with or without padding, into the key of a zeroed secret. Returns false if it is
+ * malformed or too long. */
+bool td_secret_decode(const char *text, struct td_secret *out);
+
 /* A property of librdkafka, for the outlets that publish to a broker. */
 struct td_kafka_property {
 	char *name;

@@ -5,6 +5,8 @@
 #include <string.h>
 
 #include "actors/call/content_hash.h"
+#include "actors/call/copy_command.h"
+#include "actors/call/inlet_calls.h"
 #include "actors/call/sweep_calls.h"
 #include "actors/call/timer_calls.h"
 #include "actors/catalog/features.h"
@@ -201,14 +203,16 @@ static void request_forbid_system_calls(struct troupe_http *http)
 	if (calls && (strcmp(http->type, AC_TIMERS_TYPE) == 0 ||
 			     strcmp(http->type, AC_CONSUMERS_TYPE) == 0 ||
 			     strcmp(http->type, AC_RUNS_TYPE) == 0 ||
+			     strcmp(http->type, AC_INLETS_TYPE) == 0 ||
+			     strcmp(http->name, AC_RETRACT_COMMAND) == 0 ||
 			     strcmp(http->type, AC_SWEEPS_TYPE) == 0 ||
 			     strcmp(http->name, AC_DELETE_COMMAND) == 0 ||
 			     strcmp(http->name, AC_EFFECT_COMMAND) == 0)) {
 		ac_exchange_begin(http);
 		troupe_http_fail(http, 404,
 			"an application's route may not call " AC_TIMERS_TYPE ", " AC_CONSUMERS_TYPE
-			", " AC_RUNS_TYPE ", " AC_SWEEPS_TYPE ", " AC_DELETE_COMMAND
-			" or " AC_EFFECT_COMMAND);
+			", " AC_RUNS_TYPE ", " AC_SWEEPS_TYPE ", " AC_INLETS_TYPE
+			", " AC_RETRACT_COMMAND ", " AC_DELETE_COMMAND " or " AC_EFFECT_COMMAND);
 	}
 }
 

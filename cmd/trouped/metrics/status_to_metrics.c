@@ -67,6 +67,7 @@ static const struct place fed_processes = {{PR_FIELD(fedProcesses)}, "process", 
 static const struct place worker_projections = {
 	{PR_FIELD(workerProjections)}, "projection", PR_FIELD(name)};
 static const struct place outlets = {{PR_FIELD(outlets)}, "outlet", PR_FIELD(name)};
+static const struct place inlets = {{PR_FIELD(inlets)}, "inlet", PR_FIELD(name)};
 static const struct place effects = {{PR_FIELD(effects)}, NULL, NULL};
 static const struct place tries = {
 	{PR_FIELD(effects), PR_FIELD(tries)}, "verdict", PR_FIELD(verdict)};
@@ -198,6 +199,17 @@ static const struct family families[] = {
 		"Age of the oldest event that the outlet has not published.")},
 	{FAMILY("outlet_events_total", outlets, done,
 		"Events that the outlet has handled since its home shard last changed leader.")},
+
+	{FAMILY("inlet_running", inlets, state, "1 if the inlet is taking messages."),
+		.is = "running"},
+	{FAMILY("inlet_paused", inlets, state, "1 if an operator has paused it."), .is = "paused"},
+	{FAMILY("inlet_lag_messages", inlets, lagEvents, "Offsets up to the end of its topic.")},
+	{FAMILY("inlet_lag_seconds", inlets, lagMs,
+		"Age of the oldest message that it has read and not handled.")},
+	{FAMILY("inlet_parked_messages", inlets, parked, "Messages that became no command.")},
+	{FAMILY("inlet_rejected_total", inlets, rejected, "Requests without a valid signature.")},
+	{FAMILY("inlet_messages_total", inlets, done,
+		"Messages that it has handled since shard 0 last changed leader.")},
 
 	{FAMILY("process_manager_running", all_processes, state,
 		 "1 if the process manager is processing events."),

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "actors/call/copy_command.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/instant.h"
 
@@ -105,4 +106,6 @@ void td_attributes_of(const struct pr_event *event, const char *source, struct t
 	attributes_add(out, &"ce_metadata"[skip], event -> metadata);
 	attributes_add(out, &"ce_traceparent"[skip], event -> traceparent);
 	attributes_add(out, &"ce_together"[skip], event -> together);
+	attributes_add(out, &"ce_imported"[skip],
+		rt_bytes_str(ac_copy_is_any_by(event->by) ? "true" : ""));
 }

@@ -57,18 +57,10 @@ static void kafka_sink_on_finished(uv_async_t *handle)
 	job->done(job);
 }
 
-/* Starts the job with the secrets of the first broker in the URL that has any. */
 static void kafka_sink_start(struct td_sink *sink, struct td_sink_job *job)
 {
 	struct kafka_sink *kafka = RT_CONTAINER(sink, struct kafka_sink, sink);
-	const struct ac_outlet_url *url = &kafka->producer.access.url;
-	td_secrets_file_refresh(kafka->secrets_file);
-	for (uint32_t i = 0; kafka->secrets == NULL && i < url->host_count; i++) {
-		struct td_target target;
-		if (td_target_read(rt_bytes_str(url->hosts[i]), &target) == NULL) {
-			kafka->secrets = td_secrets_acquire(kafka->secrets_file, &target);
-		}
-	}
+	kafka->secrets = td_kafka_access_secrets(&kafka->producer.access, kafka->secrets_file);
 	kafka->job = job;
 	kafka->producer.cancelled = false;
 	uv_sem_post(&kafka->started);

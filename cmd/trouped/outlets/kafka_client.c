@@ -32,7 +32,11 @@ static const struct kafka_setting producer_settings[] = {
 	{"retry.backoff.ms", "2"}, {NULL, NULL}};
 static const struct kafka_setting consumer_settings[] = {{"enable.auto.commit", "false"},
 	/* Makes the broker finish a pending transaction before it returns the group's offset. */
-	{"isolation.level", "read_committed"}, {NULL, NULL}};
+	{"isolation.level", "read_committed"},
+	/* An inlet must not pass over messages that the topic has lost. */
+	{"auto.offset.reset", "error"}, {"enable.partition.eof", "true"}, {"check.crcs", "true"},
+	/* A full queue stops the fetching for up to a second, so it must last that long. */
+	{"queued.min.messages", "200000"}, {"queued.max.messages.kbytes", "32768"}, {NULL, NULL}};
 static const struct kafka_setting shared_settings[] = {{"client.id", "troupe"},
 	{"allow.auto.create.topics", "false"}, {"socket.nagle.disable", "true"},
 	{"socket.keepalive.enable", "true"}, {"reconnect.backoff.max.ms", "1000"},
@@ -237,7 +241,9 @@ rt_err td_kafka_client_new_producer(struct td_kafka_access *access,
 {
 	char batch[24];
 	snprintf(batch, sizeof(batch), "%zu", batch_bytes);
-	const struct kafka_setting last[] = {{"transactional.id", access->id},
+	const struct kafka_setting last[] = {
+		access->is_transactional ? (struct kafka_setting){"transactional.id", access->id}
+					 : (struct kafka_setting){"enable.idempotence", "true"},
 		{batch_bytes > 0 ? "batch.size" : NULL, batch}, {NULL, NULL}};
 	RT_TRY(td_kafka_load(info));
 	rd_kafka_conf_t *conf = RT_MUST(td_kafka.conf_new());
@@ -260,15 +266,26 @@ rt_err td_kafka_client_new_consumer(struct td_kafka_access *access,
 
 /* ---- life cycle ---- */
 
-void td_kafka_access_init(struct td_kafka_access *access, const struct td_sink_options *options)
+void td_kafka_access_init(struct td_kafka_access *access, const struct ac_outlet_url *url,
+	const struct td_attempts *attempts)
 {
-	const struct td_attempts *attempts = options->outlets->attempts;
-	*access = (struct td_kafka_access){.url = *options->url,
-		.allow = &attempts->allow,
-		.authorities = attempts->authorities};
-	snprintf(access->id, sizeof(access->id), "troupe.%s.%" PRIu64, options->name,
-		options->joined->created_ms);
+	*access = (struct td_kafka_access){
+		.url = *url, .allow = &attempts->allow, .authorities = attempts->authorities};
 	pthread_mutex_init(&access->lock, NULL);
+}
+
+struct td_secrets *td_kafka_access_secrets(
+	const struct td_kafka_access *access, struct td_secrets_file *file)
+{
+	struct td_secrets *secrets = NULL;
+	td_secrets_file_refresh(file);
+	for (uint32_t i = 0; secrets == NULL && i < access->url.host_count; i++) {
+		struct td_target target;
+		if (td_target_read(rt_bytes_str(access->url.hosts[i]), &target) == NULL) {
+			secrets = td_secrets_acquire(file, &target);
+		}
+	}
+	return secrets;
 }
 
 void td_kafka_access_done(struct td_kafka_access *access)
@@ -289,4 +306,22 @@ void td_kafka_clear_error(struct td_kafka_access *access)
 	access->error[0] = '\0';
 	access->barred = false;
 	pthread_mutex_unlock(&access->lock);
+}
+
+/* A timeout says nothing about its cause, so the last connection error replaces it. */
+rt_err td_kafka_check(struct td_kafka_access *access, const char *step, rd_kafka_resp_err_t code,
+	const char *why, struct rt_errinfo *info)
+{
+	char cause[TD_SINK_ERROR_BYTES];
+	if (code == RD_KAFKA_RESP_ERR_NO_ERROR && why == NULL) {
+		return RT_OK;
+	}
+	if (code == RD_KAFKA_RESP_ERR__TIMED_OUT || code == RD_KAFKA_RESP_ERR__TIMED_OUT_QUEUE ||
+		code == RD_KAFKA_RESP_ERR__TRANSPORT || code == RD_KAFKA_RESP_ERR__WAIT_COORD ||
+		code == RD_KAFKA_RESP_ERR__QUEUE_FULL) {
+		td_kafka_last_error(access, cause);
+		why = cause[0] != '\0' ? cause : "the brokers do not respond";
+	}
+	return rt_errinfo_set(
+		info, RT_E_IO, "cannot %s: %s", step, why != NULL ? why : td_kafka.err2str(code));
 }

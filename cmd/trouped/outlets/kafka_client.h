@@ -1,5 +1,5 @@
 /*
- * kafka_client.h - creates librdkafka's clients for one outlet: with its brokers, TLS and SASL, and
+ * kafka_client.h - creates librdkafka's clients for an outlet or inlet: with its brokers, TLS and SASL, and
  * with the allowlist of effects checked at every connection.
  *
  * Threads:  the outlet's thread creates the clients. librdkafka's threads call back into this
@@ -20,6 +20,7 @@ struct td_kafka_access {
 	/* the producer's transactional.id; also names the first of the Kafka consumer groups whose
 	 * offsets store the outlet's position */
 	char id[96];
+	bool is_transactional;
 	const struct td_allowlist *allow;
 	const char *authorities;
 	_Atomic bool sends_plain_password; /* True if SASL is used without TLS. */
@@ -31,17 +32,22 @@ struct td_kafka_access {
 	bool barred;
 };
 
-void td_kafka_access_init(struct td_kafka_access *access, const struct td_sink_options *options);
+/* Borrows the allowlist and the CAs of `attempts`. The caller then sets `id`. */
+void td_kafka_access_init(struct td_kafka_access *access, const struct ac_outlet_url *url,
+	const struct td_attempts *attempts);
+/* Returns a reference to the secrets of the first broker in the URL that has any, or NULL. */
+struct td_secrets *td_kafka_access_secrets(
+	const struct td_kafka_access *access, struct td_secrets_file *file);
 void td_kafka_access_done(struct td_kafka_access *access);
 
-/* Creates the transactional producer. `on_delivery` is librdkafka's dr_msg_cb, and gets `access` as
+/* Creates an idempotent producer. `on_delivery` is librdkafka's dr_msg_cb, and gets `access` as
  * its last argument. `batch_bytes` overrides batch.size unless it is 0. `secrets` may be NULL.
  * Returns RT_E_INVAL if a broker is not allowed, or a setting is invalid. */
 RT_NODISCARD rt_err td_kafka_client_new_producer(struct td_kafka_access *access,
 	const struct td_secrets *secrets, size_t batch_bytes,
 	void (*on_delivery)(rd_kafka_t *, const rd_kafka_message_t *, void *), rd_kafka_t **out,
 	struct rt_errinfo *info);
-/* Creates a consumer for reading the offsets of `group`. Returns the same errors as above. */
+/* Creates a consumer that never joins `group`. Returns the same errors as above. */
 RT_NODISCARD rt_err td_kafka_client_new_consumer(struct td_kafka_access *access,
 	const struct td_secrets *secrets, const char *group, rd_kafka_t **out,
 	struct rt_errinfo *info);
@@ -50,5 +56,15 @@ RT_NODISCARD rt_err td_kafka_client_new_consumer(struct td_kafka_access *access,
  * timeout, and this error is the cause. */
 void td_kafka_last_error(struct td_kafka_access *access, char out[TD_SINK_ERROR_BYTES]);
 void td_kafka_clear_error(struct td_kafka_access *access);
+/* Returns RT_OK for no error, and otherwise RT_E_IO with "cannot STEP: CAUSE". `why` may be NULL. */
+RT_NODISCARD rt_err td_kafka_check(struct td_kafka_access *access, const char *step,
+	rd_kafka_resp_err_t code, const char *why, struct rt_errinfo *info);
+
+/* ---- kafka_topic.c; both functions block for some seconds at most ---- */
+/* Counts the topic's partitions. Returns RT_E_NOTFOUND if it does not exist, or RT_E_IO. */
+RT_NODISCARD rt_err td_kafka_topic_find(struct td_kafka_access *access, rd_kafka_t *client,
+	rd_kafka_topic_t *topic, uint32_t *out_partitions, struct rt_errinfo *info);
+/* Returns false too if the brokers do not tell. */
+bool td_kafka_topic_is_compacted(rd_kafka_t *client, const char *name);
 
 #endif

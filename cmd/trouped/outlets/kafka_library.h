@@ -1,6 +1,6 @@
 /*
- * kafka_library.h - loads librdkafka when the first Kafka outlet runs, so that a node without such
- * outlets does not need the library.
+ * kafka_library.h - loads librdkafka when the first Kafka outlet or inlet runs, so that a node without them
+ * does not need the library.
  *
  * Threads:  any.
  */
@@ -22,7 +22,12 @@
 	X(topic_partition_list_new) X(topic_partition_list_add) X(topic_partition_list_destroy) \
 	X(consumer_group_metadata_new) X(consumer_group_metadata_destroy) \
 	X(init_transactions) X(begin_transaction) X(send_offsets_to_transaction) \
-	X(commit_transaction) X(abort_transaction)
+	X(commit_transaction) X(abort_transaction) X(topic_name) \
+	X(queue_new) X(queue_poll) X(queue_destroy) X(event_destroy) X(event_DescribeConfigs_result) \
+	X(ConfigResource_new) X(ConfigResource_destroy) X(ConfigResource_configs) X(DescribeConfigs) \
+	X(DescribeConfigs_result_resources) X(ConfigEntry_name) X(ConfigEntry_value) \
+	X(assign) X(poll_set_consumer) X(offsets_for_times) X(header_cnt) \
+	X(message_timestamp) X(message_headers) X(header_get_all)
 /* clang-format on */
 
 /* Each member is the library's function rd_kafka_NAME. Valid once td_kafka_load has succeeded. */

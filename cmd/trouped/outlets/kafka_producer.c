@@ -2,12 +2,14 @@
  * publishes batches of events in Kafka transactions. */
 #include "cmd/trouped/outlets/kafka_producer.h"
 
+#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "actors/call/sweep_calls.h"
 #include "cmd/text.h"
 #include "proto/position.h"
+#include "runtime/base/array.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/container.h"
@@ -30,27 +32,10 @@
 
 /* ---- errors ---- */
 
-/* Sets the error. A timeout says nothing about its cause, so the last connection error replaces
- * it. */
-static rt_err producer_fail(struct td_kafka_producer *producer, const char *step,
-	rd_kafka_resp_err_t code, const char *why, struct rt_errinfo *info)
-{
-	char cause[TD_SINK_ERROR_BYTES];
-	if (code == RD_KAFKA_RESP_ERR__TIMED_OUT || code == RD_KAFKA_RESP_ERR__TIMED_OUT_QUEUE ||
-		code == RD_KAFKA_RESP_ERR__TRANSPORT || code == RD_KAFKA_RESP_ERR__WAIT_COORD ||
-		code == RD_KAFKA_RESP_ERR__QUEUE_FULL) {
-		td_kafka_last_error(&producer->access, cause);
-		why = cause[0] != '\0' ? cause : "the brokers do not respond";
-	}
-	return rt_errinfo_set(info, RT_E_IO, "cannot %s: %s", step, why);
-}
-
 static rt_err producer_check_code(struct td_kafka_producer *producer, const char *step,
 	rd_kafka_resp_err_t code, struct rt_errinfo *info)
 {
-	return code == RD_KAFKA_RESP_ERR_NO_ERROR
-		       ? RT_OK
-		       : producer_fail(producer, step, code, td_kafka.err2str(code), info);
+	return td_kafka_check(&producer->access, step, code, NULL, info);
 }
 
 /* Converts librdkafka's `error`, which is NULL on success, to an rt_err, and frees it. */
@@ -60,8 +45,8 @@ static rt_err producer_check(struct td_kafka_producer *producer, const char *ste
 	if (error == NULL) {
 		return RT_OK;
 	}
-	rt_err err = producer_fail(
-		producer, step, td_kafka.error_code(error), td_kafka.error_string(error), info);
+	rt_err err = td_kafka_check(&producer->access, step, td_kafka.error_code(error),
+		td_kafka.error_string(error), info);
 	td_kafka.error_destroy(error);
 	return err;
 }
@@ -130,7 +115,7 @@ static rd_kafka_topic_partition_list_t *producer_offsets_new(
 	const struct td_kafka_producer *producer)
 {
 	rd_kafka_topic_partition_list_t *list = RT_MUST(td_kafka.topic_partition_list_new(1));
-	(void)td_kafka.topic_partition_list_add(list, producer->access.url.topic, 0);
+	(void)td_kafka.topic_partition_list_add(list, producer->home, 0);
 	return list;
 }
 
@@ -240,14 +225,14 @@ static void producer_disconnect(struct td_kafka_producer *producer)
 		(void)td_kafka.purge(
 			producer->client, RD_KAFKA_PURGE_F_QUEUE | RD_KAFKA_PURGE_F_INFLIGHT);
 		(void)td_kafka.poll(producer->client, 0);
-		if (producer->topic != NULL) {
-			td_kafka.topic_destroy(producer->topic);
+		while (producer->topic_count > 0) {
+			td_kafka.topic_destroy(producer->topics[--producer->topic_count]);
 		}
 		td_kafka.destroy_flags(producer->client, 0);
 	}
 	free(producer->position);
 	producer->client = NULL;
-	producer->topic = NULL;
+	producer->is_compacted = false;
 	producer->position = NULL;
 	producer->began_ms = 0;
 }
@@ -264,22 +249,23 @@ static rt_err producer_fence(struct td_kafka_producer *producer, struct rt_errin
 	return producer_check(producer, "start transactions", error, info);
 }
 
-static rt_err producer_find_topic(struct td_kafka_producer *producer, struct rt_errinfo *info)
+static rt_err producer_find_topic(struct td_kafka_producer *producer, const char *name,
+	rd_kafka_topic_t **out, struct rt_errinfo *info)
 {
-	const char *name = producer->access.url.topic;
-	const struct rd_kafka_metadata *metadata = NULL;
-	producer->topic = RT_MUST(td_kafka.topic_new(producer->client, name, NULL));
-	RT_TRY(producer_check_code(producer, "look up the topic",
-		td_kafka.metadata(producer->client, 0, producer->topic, &metadata, CALL_MS), info));
-	const rd_kafka_resp_err_t code = metadata->topic_cnt == 1
-						 ? metadata->topics[0].err
-						 : RD_KAFKA_RESP_ERR_UNKNOWN_TOPIC_OR_PART;
-	td_kafka.metadata_destroy(metadata);
-	if (code == RD_KAFKA_RESP_ERR_UNKNOWN_TOPIC_OR_PART) {
-		return rt_errinfo_set(
-			info, RT_E_NOTFOUND, "the topic %s does not exist; create it", name);
+	uint32_t partitions;
+	for (size_t i = 0; i < producer->topic_count; i++) {
+		*out = producer->topics[i];
+		if (strcmp(td_kafka.topic_name(*out), name) == 0) {
+			return RT_OK;
+		}
 	}
-	return producer_check_code(producer, "use the topic", code, info);
+	RT_ARRAY_GROW(producer->topics, producer->topic_cap, producer->topic_count + 1);
+	*out = producer->topics[producer->topic_count++] =
+		RT_MUST(td_kafka.topic_new(producer->client, name, NULL));
+	RT_TRY(td_kafka_topic_find(&producer->access, producer->client, *out, &partitions, info));
+	producer->is_compacted =
+		producer->is_compacted || td_kafka_topic_is_compacted(producer->client, name);
+	return RT_OK;
 }
 
 /* After a broker crash, a consumer group may keep a pending offset from a finished transaction, and
@@ -306,7 +292,8 @@ static rt_err producer_connect(struct td_kafka_producer *producer, struct td_sin
 		producer_on_delivery, &producer->client, info));
 	RT_TRY(producer_fence(producer, info));
 	td_kafka_clear_error(&producer->access);
-	RT_TRY(producer_find_topic(producer, info));
+	rd_kafka_topic_t *home;
+	RT_TRY(producer_find_topic(producer, producer->home, &home, info));
 	rt_err err = producer_load_position(producer, job, secrets, info);
 	if (err == RT_E_IO) {
 		producer_discard_pending_offsets(producer, job);
@@ -345,15 +332,24 @@ static rt_err producer_send(struct td_kafka_producer *producer, const struct td_
 	struct td_attributes attributes;
 	rd_kafka_vu_t fields[FIXED_FIELDS + TD_ATTRIBUTES_MAX];
 	size_t count = 0;
+	rd_kafka_topic_t *topic = producer->topics[0];
+	if (item->topic != NULL || producer->is_by_type) {
+		char name[AC_OUTLET_TOPIC_MAX + 1];
+		(void)ac_outlet_topic(
+			item->topic != NULL ? item->topic : producer->access.url.topic, event->type,
+			name);
+		RT_TRY(producer_find_topic(producer, name, &topic, info));
+	}
 	td_attributes_of(event, producer->source, &attributes);
 	fields[count].vtype = RD_KAFKA_VTYPE_RKT;
-	fields[count++].u.rkt = producer->topic;
+	fields[count++].u.rkt = topic;
 	fields[count].vtype = RD_KAFKA_VTYPE_MSGFLAGS;
 	fields[count++].u.i = RD_KAFKA_MSG_F_COPY;
 	fields[count].vtype = RD_KAFKA_VTYPE_OPAQUE;
 	/* NOLINTNEXTLINE(performance-no-int-to-ptr): the pointer only carries the number */
 	fields[count++].u.ptr = (void *)(uintptr_t)item->number;
-	producer_set_bytes(&fields[count++], RD_KAFKA_VTYPE_KEY, attributes.entity);
+	producer_set_bytes(&fields[count++], RD_KAFKA_VTYPE_KEY,
+		item->key.size > 0 ? item->key : attributes.entity);
 	producer_set_bytes(&fields[count++], RD_KAFKA_VTYPE_VALUE, value);
 	if (producer->source[0] != '\0' && value.size > 0) {
 		producer_set_header(
@@ -475,13 +471,21 @@ void td_kafka_producer_run(struct td_kafka_producer *producer, struct td_sink_jo
 	} else if (err != RT_OK || producer_publish(producer, job, &info) != RT_OK) {
 		producer_report_failure(producer, job, info.text);
 	}
+	job->compacted = producer->is_compacted;
 }
 
 void td_kafka_producer_init(
 	struct td_kafka_producer *producer, const struct td_sink_options *options)
 {
 	*producer = (struct td_kafka_producer){0};
-	td_kafka_access_init(&producer->access, options);
+	const Troupe__Consumers__Outlet *outlet = options->joined->outlet;
+	td_kafka_access_init(&producer->access, options->url, options->outlets->attempts);
+	snprintf(producer->access.id, sizeof(producer->access.id), "troupe.%s.%" PRIu64,
+		options->name, options->joined->created_ms);
+	producer->access.is_transactional = true;
+	producer->is_by_type = strstr(options->url->topic, AC_OUTLET_TYPE) != NULL;
+	(void)ac_outlet_topic(options->url->topic,
+		rt_bytes_str(outlet->n_types > 0 ? outlet->types[0] : ""), producer->home);
 	if (options->joined->outlet->cloudevents) {
 		td_attributes_source(options->joined->cluster, producer->source);
 	}
@@ -490,5 +494,6 @@ void td_kafka_producer_init(
 void td_kafka_producer_done(struct td_kafka_producer *producer)
 {
 	producer_disconnect(producer);
+	free(producer->topics);
 	td_kafka_access_done(&producer->access);
 }

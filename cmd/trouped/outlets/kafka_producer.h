@@ -20,8 +20,11 @@ struct td_kafka_producer {
 	char source[TD_CLOUD_SOURCE_TEXT]; /* empty unless the outlet sends CloudEvents */
 	_Atomic bool cancelled;            /* makes the running job fail soon */
 
-	rd_kafka_t *client; /* NULL while disconnected */
-	rd_kafka_topic_t *topic;
+	rd_kafka_t *client;                 /* NULL while disconnected */
+	char home[AC_OUTLET_TOPIC_MAX + 1]; /* the topic whose offset holds the position */
+	rd_kafka_topic_t **topics;          /* those that are known to exist, from `home` on */
+	size_t topic_count, topic_cap;
+	bool is_by_type, is_compacted;
 	char *position;    /* the feed position at which the next delivery must begin */
 	uint64_t began_ms; /* when the open transaction began; 0 if none is open */
 	/* Until this time each delivery has its own transaction, so that a record which the broker

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "actors/call/copy_command.h"
 #include "actors/call/sweep_calls.h"
 #include "actors/system/consumer_table.h"
 #include "cmd/text.h"
@@ -160,6 +161,7 @@ static void outlet_on_job_done(struct td_sink_job *job)
 	result.event = job->failed_event;
 	result.position = cmd_text_field(job->position);
 	result.provisional = job->provisional;
+	result.compacted = job->compacted;
 	outlet_set_report(outlet, &result);
 	/* Errors of single events are not logged here, because the consumer service logs them. */
 	if (outlet->in_session && job->failed_event == 0 &&
@@ -167,7 +169,7 @@ static void outlet_on_job_done(struct td_sink_job *job)
 		outlet_log(outlet, job->error);
 	}
 	free(job->position);
-	free((void *)(uintptr_t)job->events);
+	free(job->events);
 	troupe__consumers__work__free_unpacked(outlet->work, NULL);
 	outlet->work = NULL;
 	outlet_run(outlet);
@@ -180,6 +182,7 @@ static bool outlet_publishes(const struct td_outlet *outlet, const struct td_sin
 	bool wanted =
 		settings->n_events == 0 || ac_event_is_deleted(candidate->event.manifest) ||
 		rt_search_strings(settings->events, settings->n_events, candidate->event.manifest);
+	wanted = wanted && !(settings->skip_imported && ac_copy_is_any_by(candidate->event.by));
 	for (size_t i = 0; wanted && i < delivery->n_park; i++) {
 		wanted = delivery->park[i]->event + 1 != candidate->number;
 	}
@@ -198,8 +201,13 @@ static bool outlet_start_job(struct td_outlet *outlet, Troupe__Consumers__Work *
 		.delivery = delivery, .events = events, .done = outlet_on_job_done};
 	for (uint32_t number = 1; valid && number <= page.events; number++) {
 		struct td_sink_event *next = &events[outlet->job.count];
-		next->number = number;
+		*next = (struct td_sink_event){.number = number};
 		valid = pr_page_next(&rest, &next->event) == 1;
+		/* Readers choose their decoder by the version, so it is that of the data. */
+		if (next->event.data_version != 0) {
+			next->event.version = next->event.data_version;
+			next->event.data_version = 0;
+		}
 		outlet->job.count += valid && outlet_publishes(outlet, next);
 	}
 	if (!valid) {
@@ -253,6 +261,8 @@ static bool outlet_open_sink(struct td_outlet *outlet, const Troupe__Consumers__
 	outlet->sink = url.topic[0] != '\0' ? td_kafka_open(&options) : td_webhook_open(&options);
 	if (outlet->sink == NULL) {
 		outlet_log(outlet, "cannot start a thread");
+	} else if (joined->outlet->mapper[0] != '\0') {
+		outlet->sink = td_public_events_open(&options, outlet->sink);
 	}
 	return outlet->sink != NULL;
 }
@@ -289,6 +299,7 @@ static void outlet_join(struct td_outlet *outlet)
 {
 	Troupe__Consumers__Join join = TROUPE__CONSUMERS__JOIN__INIT;
 	join.kind = TROUPE__CONSUMERS__KIND__KIND_OUTLET;
+	join.maps = true;
 	join.worker = cmd_text_field(outlet->outlets->instance);
 	join.replaces = outlet->joined != NULL ? outlet->joined->session : 0;
 	outlet->polling = true;
@@ -461,4 +472,5 @@ void td_outlets_done(struct td_outlets *outlets)
 	LIST_FOREACH_SAFE (outlet, &outlets->all, in_outlets, next) {
 		outlet_free(outlet);
 	}
+	td_public_events_collect(outlets, true);
 }

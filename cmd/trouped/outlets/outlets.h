@@ -25,6 +25,7 @@ struct td_outlets {
 	const char *instance; /* this node's name in an outlet's status */
 
 	LIST_HEAD(, td_outlet) all;
+	struct td_mapped_job *abandoned; /* cancelled jobs whose mapper has yet to respond */
 	uv_timer_t timer;
 	uint64_t list_ms; /* when the list of outlets is read again */
 	bool listing, stopping;

@@ -16,13 +16,15 @@
 struct td_sink_event {
 	struct pr_event event; /* with a JSON payload */
 	uint32_t number;       /* the event's index in the delivery, from 1 */
+	const char *topic;     /* NULL unless a mapper has chosen the topic */
+	struct rt_bytes key;   /* empty unless a mapper has chosen the key */
 };
 
 /* The job of publishing one delivery. The sink sets the result fields; zeroes mean success. */
 struct td_sink_job {
 	const Troupe__Consumers__Delivery *delivery;
 	/* The events to publish: those that pass the filter, and that no operator has skipped. */
-	const struct td_sink_event *events;
+	struct td_sink_event *events;
 	uint32_t count;
 	void (*done)(struct td_sink_job *job);
 
@@ -30,7 +32,7 @@ struct td_sink_job {
 	 * Result in consumers.proto. */
 	Troupe__Consumers__Status status;
 	uint32_t failed_event;
-	bool provisional;
+	bool provisional, compacted;
 	char *position; /* malloc'd, or NULL */
 	char error[TD_SINK_ERROR_BYTES];
 };
@@ -57,5 +59,9 @@ struct td_sink_options {
 struct td_sink *td_webhook_open(const struct td_sink_options *options);
 /* Returns NULL if no thread can be started. */
 struct td_sink *td_kafka_open(const struct td_sink_options *options);
+/* Returns a sink that passes the results of the outlet's mapper to `next`, which it takes over. */
+struct td_sink *td_public_events_open(const struct td_sink_options *options, struct td_sink *next);
+/* Frees the cancelled jobs whose calls have ended, or `all` once the transport is closed. */
+void td_public_events_collect(struct td_outlets *outlets, bool all);
 
 #endif

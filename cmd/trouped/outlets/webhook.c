@@ -2,8 +2,7 @@
  * webhook.c - the sink that posts an outlet's events to a URL, one request at a time.
  *
  * Each request is sent like one attempt of an effect, with the same allowlist, secrets and
- * signatures. If the receiver rejects the content of a request, the sink halves the batch until the
- * receiver accepts it, or until a single event is rejected.
+ * signatures. Requests that fail are halved, down to a single event, and grow again with success.
  */
 #include <inttypes.h>
 #include <stdlib.h>
@@ -20,7 +19,11 @@
 
 #define TIMEOUT_MS   15000u
 #define PAUSE_MAX_MS 600000u /* the longest Retry-After that is obeyed */
-#define QUOTED_BYTES 200     /* how much of a failed response's body an error quotes */
+#define PATIENCE_MAX 64u
+/* A job that fails is repeated whole, so one that has got somewhere retries this often itself. */
+#define RETRIES      6u
+#define RETRY_MS     100u
+#define QUOTED_BYTES 200 /* how much of a failed response's body an error quotes */
 
 struct webhook {
 	struct td_sink sink;
@@ -31,7 +34,11 @@ struct webhook {
 	uint64_t paused_until_ms;          /* set from the receiver's Retry-After */
 
 	struct td_sink_job *job;
-	uint32_t sent, span; /* events of the job accepted so far; the most events per request */
+	uint32_t sent; /* events of the job accepted so far */
+	bool is_single;
+	/* The most events in a request. It doubles after `patience` full requests have succeeded. */
+	uint32_t span, patience;
+	uint32_t successes, failures; /* in a row */
 
 	/* The request in flight. */
 	struct td_attempt *attempt;
@@ -70,7 +77,7 @@ static void webhook_fill_request(struct webhook *webhook)
 	webhook->count = left < webhook->span ? left : webhook->span;
 	body->size = 0;
 	for (uint32_t i = 0; i < webhook->count; i++) {
-		pr_buffer_str(body, i == 0 ? "[" : ",");
+		pr_buffer_str(body, webhook->is_single ? "" : i == 0 ? "[" : ",");
 		if (webhook->source[0] != '\0') {
 			webhook_add_cloud_event(body, &events[i].event, webhook->source);
 		} else {
@@ -78,7 +85,7 @@ static void webhook_fill_request(struct webhook *webhook)
 		}
 		pr_buffer_str(body, "}");
 	}
-	pr_buffer_str(body, "]");
+	pr_buffer_str(body, webhook->is_single ? "" : "]");
 	RT_ASSERT(!body->failed);
 	webhook->effect.body = (ProtobufCBinaryData){body->size, (uint8_t *)body->data};
 	snprintf(webhook->key, sizeof(webhook->key), "%016" PRIx64 "%016" PRIx64,
@@ -101,6 +108,39 @@ static void webhook_finish(struct webhook *webhook, const char *error)
 
 static void webhook_send_next(uv_timer_t *timer);
 
+static void webhook_note_success(struct webhook *webhook)
+{
+	webhook->sent += webhook->count;
+	webhook->failures = 0;
+	if (!webhook->is_single && webhook->count == webhook->span &&
+		++webhook->successes >= webhook->patience) {
+		webhook->successes = 0;
+		webhook->span *= 2;
+	}
+}
+
+/* One status such as 503 says nothing about the size, but a timeout costs too much to repeat. */
+static void webhook_note_failure(struct webhook *webhook, bool rejects)
+{
+	const struct td_attempt_result *result = &webhook->result;
+	webhook->successes = 0;
+	webhook->failures += !rejects;
+	if (webhook->count > 1 && !result->not_sent && !result->deferred && result->status != 429 &&
+		(rejects || result->status == 0 || webhook->failures > 1)) {
+		webhook->span = (webhook->count + 1) / 2;
+		webhook->patience *= webhook->patience < PATIENCE_MAX ? 2 : 1;
+	}
+}
+
+static void webhook_send_after(struct webhook *webhook, uint64_t delay_ms)
+{
+	const uint64_t now_ms = uv_now(webhook->timer.loop);
+	(void)uv_timer_start(&webhook->timer, webhook_send_next,
+		webhook->paused_until_ms > now_ms + delay_ms ? webhook->paused_until_ms - now_ms
+							     : delay_ms,
+		0);
+}
+
 static void webhook_on_response(void *arg)
 {
 	struct webhook *webhook = arg;
@@ -112,16 +152,20 @@ static void webhook_on_response(void *arg)
 		uv_now(webhook->timer.loop) +
 		(result->retry_after_ms < PAUSE_MAX_MS ? result->retry_after_ms : PAUSE_MAX_MS);
 	if (result->verdict == TROUPE__TIMERS__VERDICT__VERDICT_DONE) {
-		webhook->sent += webhook->count;
-	} else if (rejects && webhook->count > 1) {
-		webhook->span = (webhook->count + 1) / 2;
+		webhook_note_success(webhook);
+		webhook_send_next(&webhook->timer);
+		return;
+	}
+	webhook_note_failure(webhook, rejects);
+	if (rejects && webhook->count > 1) {
+		webhook_send_next(&webhook->timer);
+	} else if (!rejects && webhook->sent > 0 && webhook->failures <= RETRIES) {
+		webhook_send_after(webhook, (uint64_t)RETRY_MS << (webhook->failures - 1));
 	} else {
 		webhook->job->failed_event =
 			rejects ? webhook->job->events[webhook->sent].number : 0;
 		webhook_finish(webhook, result->error);
-		return;
 	}
-	webhook_send_next(&webhook->timer);
 }
 
 /* Sends the next request, or finishes the job. Checks the allowlist even for a job without events,
@@ -145,12 +189,9 @@ static void webhook_send_next(uv_timer_t *timer)
 static void webhook_start(struct td_sink *sink, struct td_sink_job *job)
 {
 	struct webhook *webhook = RT_CONTAINER(sink, struct webhook, sink);
-	const uint64_t now_ms = uv_now(webhook->timer.loop);
 	webhook->job = job;
 	webhook->sent = 0;
-	webhook->span = job->count;
-	(void)uv_timer_start(&webhook->timer, webhook_send_next,
-		webhook->paused_until_ms > now_ms ? webhook->paused_until_ms - now_ms : 0, 0);
+	webhook_send_after(webhook, 0);
 }
 
 static void webhook_describe(struct td_sink *sink, char out[TD_SINK_ERROR_BYTES])
@@ -158,7 +199,9 @@ static void webhook_describe(struct td_sink *sink, char out[TD_SINK_ERROR_BYTES]
 	const struct webhook *webhook = RT_CONTAINER(sink, struct webhook, sink);
 	snprintf(out, TD_SINK_ERROR_BYTES, "%s %s", webhook->destination,
 		webhook->attempt != NULL ? "has not responded yet"
-					 : "has asked for a pause, with Retry-After");
+		: webhook->paused_until_ms > uv_now(webhook->timer.loop)
+			? "has asked for a pause, with Retry-After"
+			: "has failed, and is tried again");
 }
 
 static void webhook_cancel(struct td_sink *sink)
@@ -192,8 +235,13 @@ struct td_sink *td_webhook_open(const struct td_sink_options *options)
 		.task = TROUPE__TIMERS__TASK__INIT,
 		.effect = TROUPE__WORK__EFFECT__INIT,
 		.body.limit = SIZE_MAX / 2,
+		.is_single = outlet->single,
+		.span = outlet->single ? 1 : UINT32_MAX,
+		.patience = 4,
 		.header = cmd_text_field(
-			outlet->cloudevents
+			outlet->cloudevents && outlet->single
+				? "Content-Type: application/cloudevents+json; charset=utf-8"
+			: outlet->cloudevents
 				? "Content-Type: application/cloudevents-batch+json; charset=utf-8"
 				: "Content-Type: application/json")};
 	memcpy(webhook->destination, options->url->hosts[0], sizeof(webhook->destination));

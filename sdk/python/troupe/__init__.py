@@ -14,6 +14,7 @@ from ._effects import Effect
 from ._errors import (BadRequest, Busy, Conflict, EntityExists, EntityNotFound, Error, Forbidden, Gone, Internal,
                       Invalid, NamedRefusal, NotFound, Quarantined, Refused, Timeout, TooLarge, Unauthenticated,
                       Unavailable, Unknown, Unreadable)
+from ._mapper import Mapper, mapper
 from ._operations import RunCancelled
 from ._personal import Personal
 from ._process import Process, process
@@ -33,10 +34,10 @@ from ._worker import Worker, run
 __all__ = [
     "Aggregate", "AsyncClient", "AsyncRunHandle", "BadRequest", "Busy", "Changed", "Client", "Command", "Conflict",
     "Context", "CurrentStep", "Delete", "Effect", "Entity", "EntityExists", "EntityNotFound", "EntityPage", "Error",
-    "Forbidden", "Gone", "Internal", "Invalid", "Limit", "NamedRefusal", "NotFound", "Page", "Part", "Personal",
-    "Position", "Process", "Projection", "Quarantined", "Query", "Refused", "Reply", "Rows", "Run", "RunCancelled",
-    "RunFailed", "RunHandle", "RunOperation", "RunStatus", "Schedule", "Send", "Sent", "Step", "StepFailed", "Stored",
-    "Subscription", "Timeout", "Timer", "TooLarge", "Unauthenticated", "Unavailable", "Unique", "Unknown", "Unreadable",
-    "Worker", "command", "current_step", "event", "process", "projection", "query", "register_type", "require", "run",
-    "strict", "subscription", "unique",
+    "Forbidden", "Gone", "Internal", "Invalid", "Limit", "Mapper", "NamedRefusal", "NotFound", "Page", "Part",
+    "Personal", "Position", "Process", "Projection", "Quarantined", "Query", "Refused", "Reply", "Rows", "Run",
+    "RunCancelled", "RunFailed", "RunHandle", "RunOperation", "RunStatus", "Schedule", "Send", "Sent", "Step",
+    "StepFailed", "Stored", "Subscription", "Timeout", "Timer", "TooLarge", "Unauthenticated", "Unavailable", "Unique",
+    "Unknown", "Unreadable", "Worker", "command", "current_step", "event", "mapper", "process", "projection", "query",
+    "register_type", "require", "run", "strict", "subscription", "unique",
 ]

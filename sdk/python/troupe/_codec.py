@@ -21,7 +21,7 @@ from . import _unrolled as unrolled
 from ._custom import IN_USE, REGISTERED
 from ._digest import VOLATILE
 from ._errors import Invalid
-from ._scalars import FORMATS, SCALARS, Read, Write, dumps, expected, loads, quote
+from ._scalars import FORMATS, SCALARS, Read, Write, dumps, expected, loads, quote, read_stored_time
 
 _LISTS = {list: list, abc.Sequence: list, tuple: tuple, set: set, frozenset: frozenset}
 _INSTEAD: dict[Any, str] = {
@@ -362,6 +362,8 @@ class Schema:
             raise TypeError(f"{where}: {hint} cannot be written as JSON; {_instead(origin)}")
         if hint in SCALARS:
             name, read, write = SCALARS[hint]
+            if FORMATS.get(hint) == "date-time" and not self.strict:
+                read = read_stored_time
             format = {"format": FORMATS[hint]} if hint in FORMATS else {}
             return Codec(read, write, {"type": name, **format}, name if name == "any" else hint.__name__)
         if hint not in self._made:

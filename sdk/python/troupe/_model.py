@@ -386,7 +386,7 @@ class Model:
             **declared, "snapshot_version": self.snapshot_version, "commands": commands, "queries": queries,
             "code": digest(self.cls, *self.classes, evolve, *self.by_function,
                            *[(one.name, one.exists) for one in self.by_function.values() if one.exists is not None],
-                           *never_alone,
+                           *never_alone, *getattr(self.cls, "_troupe_code", ()),
                            *[(one.upcast, one.tags) for one in self.events.values()]).hex()[:16],
             "label": os.environ.get("TROUPE_RELEASE", "").strip().encode(errors="replace")[:64].decode(errors="ignore"),
             # It tells a class that was renamed, so it is left out where the name is not that of the class.

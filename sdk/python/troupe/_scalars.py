@@ -21,7 +21,9 @@ Read = Callable[[Any], Any]  # parsed JSON to a value
 Write = Callable[[Any], str]  # a value to JSON text
 quote: Write = getattr(json.encoder, "encode_basestring")
 _SAFE = 1 << 53
-_TIME = re.compile(r"(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d)(?:(:\d\d)(?:\.(\d{1,6})0*)?)?(Z|[+-]\d\d:[0-5]\d(?::\d\d)?)")
+_TIME = re.compile(r"(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d)(?:(:\d\d)(?:[.,](\d{1,6})0*)?)?"
+                   r"(Z|[+-]\d\d(?:[0-5]\d|:[0-5]\d(?::\d\d)?)?)")
+_BELOW_MICROSECONDS = re.compile(r"(?<=[.,]\d{6})\d+", re.ASCII)
 _CLOCK = re.compile(r"(\d\d:\d\d)(?:(:\d\d)(?:\.(\d{1,6})0*)?)?(Z|[+-]\d\d:[0-5]\d)?")
 _SPAN = re.compile(r"(-?)P(?=.)(?:(\d{1,9})D)?(?:T(?=.)(?:(\d{1,9})H)?(?:(\d{1,9})M)?"
                    r"(?:(\d{1,12})(?:\.(\d{1,6})0*)?S)?)?")
@@ -176,7 +178,8 @@ def _datetime(text: str) -> datetime:
     if not found:
         raise ValueError
     day, minute, second, fraction, zone = found.groups("")
-    return datetime.fromisoformat(f"{day}T{minute}{second or ':00'}.{fraction:0<6}{zone.replace('Z', '+00:00')}")
+    zone = "+00:00" if zone == "Z" else zone if ":" in zone else f"{zone[:3]}:{zone[3:] or '00'}"
+    return datetime.fromisoformat(f"{day}T{minute}{second or ':00'}.{fraction:0<6}{zone}")
 
 
 def _time(text: str) -> time:
@@ -253,3 +256,8 @@ SCALARS: dict[Any, tuple[str, Read, Write]] = {
     timedelta: _as_text(timedelta, 'a duration in days, hours, minutes and seconds, such as "P1DT2H30M"',
                         _SPAN.pattern, _timedelta, _write_timedelta),
 }
+
+
+def read_stored_time(value: Any) -> Any:
+    """Cuts off the digits that a datetime cannot hold. .NET and Go write them, and a stored event must be read."""
+    return SCALARS[datetime][1](_BELOW_MICROSECONDS.sub("", value) if type(value) is str else value)

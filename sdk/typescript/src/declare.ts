@@ -94,7 +94,7 @@ export function inspectCode(rules: Rules) {
   checkHasCode(rules);
   const calls = [...rules.commands.values(), ...rules.queries.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
   const events = [...rules.events.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
-  const functions = [...calls, ...events].map(({ handler }) => handler);
+  const functions = rules.mapper ? [rules.mapper] : [...calls, ...events].map(({ handler }) => handler);
   const roots = [...functions, ...events.flatMap(({ versions }) => versions.upcasters)];
   return Code.of(roots, (code) => {
     const digestsOf = ({ handler, versions: { schemas, upcasters } }: EventType) => ({

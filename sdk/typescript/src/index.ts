@@ -37,6 +37,8 @@ export * from "./errors.js";
 export type { Changed, Envelope, StoredEvent } from "./events.js";
 export type { Json } from "./json.js";
 export type { Logger } from "./log.js";
+export { mapper } from "./mapper.js";
+export type { InletMessage, Mapped, OutletEvent } from "./mapper.js";
 export type { Metadata } from "./metadata.js";
 export { part } from "./parts.js";
 export type { CommandPart, PartOptions } from "./parts.js";

@@ -221,6 +221,8 @@ export class Rules {
   readonly personal: object[];
   /** Set by `unique`: the name of the owners' aggregate, or "" if it has none. */
   owner?: string;
+  /** Set by `mapper`: the only code that is the program's own. */
+  mapper?: (input: never) => unknown;
   /** In the definition. A worker warns of them, and a strict test fails. */
   readonly slips: string[] = [];
   /** Where the slips of running functions go. */

@@ -22,7 +22,7 @@ from node import Node, troupe, trouped  # noqa: E402
 from safe import SafeNode  # noqa: E402
 
 # The newest first.
-RELEASES = {"0.20.0": "1b721e75",
+RELEASES = {"0.21.0": "388048b5", "0.20.0": "1b721e75",
             "0.19.0": "702e6e88", "0.18.0": "50deb114", "0.17.0": "4869fc57", "0.16.0": "a1b4ce95",
             "0.15.0": "812fd949", "0.14.0": "199b906e", "0.13.0": "5a8c2d25", "0.12.0": "4fed0b45",
             "0.11.0": "036276ce", "0.10.0": "9f206839", "0.9.0": "a96535e2", "0.8.0": "c03768bb",

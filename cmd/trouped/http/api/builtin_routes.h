@@ -130,6 +130,9 @@ void td_runs_cancel(struct td_request *request);
 void td_timers_serve(struct td_request *request);
 void td_timers_add_schedule(struct td_request *request);
 
+/* ---- webhooks.c ---- */
+void td_webhooks_receive(struct td_request *request);
+
 /* ---- health.c ---- */
 bool td_health_is_path(const char *path);
 void td_health_started(struct td_request *request);

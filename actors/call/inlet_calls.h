@@ -1,0 +1,14 @@
+/* inlet_calls.h - the names and limits of calls about inlets (proto/inlets.proto). */
+#ifndef ACTORS_CALL_INLET_CALLS_H
+#define ACTORS_CALL_INLET_CALLS_H
+
+#define AC_INLETS_TYPE         "$inlets"
+#define AC_INLETS_SHARD        0u /* the shard that stores all inlets */
+#define AC_INLETS_MAX          32u
+#define AC_INLET_WEBHOOK       "webhook:"     /* the prefix of the sources that are not Kafka */
+#define AC_INLET_MESSAGE_BYTES (240u * 1024u) /* the largest message that is parked whole */
+/* A built-in command of every entity, which changes nothing. Its `content` is a hash of the entity
+ * that a mapper has chosen for a message, so a repeat fails if the mapper now chooses another. */
+#define AC_PIN_COMMAND         "$Pin"
+
+#endif

@@ -1,0 +1,73 @@
+/* personal_fields.c - removes marked members from an event's data and metadata. */
+#include "actors/consumer/subscription/personal_fields.h"
+
+#include "actors/call/sweep_calls.h"
+#include "actors/catalog/personal.h"
+#include "actors/catalog/releases.h"
+#include "proto/json_spans.h"
+#include "proto/metadata.h"
+#include "runtime/base/text.h"
+
+bool ac_personal_fields_are_known(const struct ac_registry *registry, const struct pr_event *event)
+{
+	const struct ac_type *type = ac_registry_known(registry, event->type);
+	const struct ac_message message = {.kind = AC_MESSAGE_EVENT,
+		.name = event->manifest,
+		.payload = event->payload,
+		.version = event->version,
+		.json = true};
+	struct ac_misread why;
+	bool are = ac_event_is_deleted(event->manifest) ||
+		   (type != NULL && ac_type_declaration(type) == NULL);
+	for (const struct ac_release *release = ac_release_newest(registry, event->type);
+		!are && release != NULL; release = release->older) {
+		are = ac_schema_fits(release->type, &message, &why);
+	}
+	return are;
+}
+
+static void personal_fields_drop(struct rt_bytes *object, const char *path, struct rt_arena *arena)
+{
+	struct pr_buffer text = {0};
+	pr_json_rename(
+		rt_text_trim(*object), rt_bytes_str(path), (struct rt_bytes){0}, &text, arena);
+	*object = pr_buffer_move(&text, arena);
+	pr_buffer_clear(&text);
+}
+
+static void personal_fields_drop_marked(
+	const struct ac_type *type, struct pr_event *event, struct rt_arena *arena)
+{
+	const struct ac_personal personal = ac_type_personal(type);
+	for (size_t i = 0; i < personal.count; i++) {
+		const Troupe__Work__Personal *mark = personal.marks[i];
+		const bool is_metadata = ac_mark_is_of_metadata(mark);
+		if (!ac_mark_is_ended(mark) &&
+			(is_metadata || rt_bytes_is(event->manifest, mark->event))) {
+			personal_fields_drop(is_metadata ? &event->metadata : &event->payload,
+				mark->field, arena);
+			event->tags = (struct rt_bytes){0}; /* They may repeat the value. */
+		}
+	}
+}
+
+uint8_t *ac_personal_fields_omit(
+	const struct ac_registry *registry, struct pr_event event, uint8_t *at)
+{
+	const struct ac_type *type = ac_registry_known(registry, event.type);
+	struct rt_arena arena;
+	rt_arena_init(&arena, 1024, 0);
+	if (type != NULL) {
+		personal_fields_drop_marked(type, &event, &arena);
+	}
+	for (const struct ac_release *release = ac_release_newest(registry, event.type);
+		release != NULL; release = release->older) {
+		if (!release->dropped && release->type != type) {
+			personal_fields_drop_marked(release->type, &event, &arena);
+		}
+	}
+	personal_fields_drop(&event.metadata, PR_METADATA_SUBJECT, &arena);
+	at = pr_event_put(at, &event, pr_event_body_size(&event));
+	rt_arena_done(&arena);
+	return at;
+}

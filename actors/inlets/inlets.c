@@ -1,0 +1,316 @@
+/* inlets.c - serves the calls about inlets. */
+#include <stdio.h>
+
+#include "actors/call/operations.h"
+#include "actors/entity/reply.h"
+#include "actors/inlets/rules.h"
+#include "actors/inlets/table.h"
+#include "proto/pack.h"
+#include "proto/troupe.pb-c.h"
+
+#define LEASE_MS     4000u
+#define OBEYED_MS    1200u  /* by then each node has reported */
+#define FAILING_MS   15000u /* an owner that fails for this long gives way to another node */
+#define PARKED_MAX   10000u
+#define PARKED_BYTES (16u << 20)
+#define EARLIER_MAPS 3u
+#define PAGE_COUNT   1000u
+#define PAGE_BYTES   (512u << 10)
+
+static char *inlets_text(const char *text)
+{
+	return (char *)(uintptr_t)text;
+}
+
+/* ---- status ---- */
+
+static void inlets_take_report(
+	struct ac_inlet *inlet, const Troupe__Inlets__Status *report, uint64_t now_ms)
+{
+	const bool is_webhook = ac_inlet_is_webhook(inlet->settings),
+		   fails = report->error[0] != '\0';
+	const bool is_stale = inlet->report == NULL || now_ms > inlet->reported_ms + LEASE_MS;
+	if (inlet->owner[0] == '\0' || now_ms > inlet->renewed_ms + LEASE_MS ||
+		(now_ms > inlet->owned_ms + FAILING_MS &&
+			strcmp(inlet->owner, report->node) != 0)) {
+		snprintf(inlet->owner, sizeof(inlet->owner), "%s", report->node);
+		inlet->owned_ms = now_ms;
+	}
+	const bool owns = strcmp(inlet->owner, report->node) == 0;
+	inlet->renewed_ms = owns ? now_ms : inlet->renewed_ms;
+	inlet->owned_ms = owns && strcmp(report->state, "stalled") != 0 ? now_ms : inlet->owned_ms;
+	inlet->done += report->done;
+	inlet->rejected += report->rejected;
+	/* Every node receives webhooks, so the error of any node is shown. The cause of a failure
+	 * stays until the next owner has tried. */
+	const bool hides = !is_stale && inlet->report->error[0] != '\0' &&
+			   strcmp(inlet->report->node, report->node) != 0 &&
+			   (is_webhook || strcmp(report->state, "starting") == 0);
+	if ((is_webhook && fails) || ((owns || is_webhook) && !hides)) {
+		troupe__inlets__status__free_unpacked(inlet->report, NULL);
+		inlet->report = pr_copy(&report->base, NULL);
+		inlet->reported_ms = now_ms;
+	}
+}
+
+static Troupe__Inlets__Status inlets_status(struct ac_inlet *inlet, uint64_t now_ms)
+{
+	Troupe__Inlets__Status status = TROUPE__INLETS__STATUS__INIT;
+	if (inlet->report != NULL && now_ms <= inlet->renewed_ms + LEASE_MS) {
+		status = *inlet->report;
+		status.node = inlet->owner;
+	} else {
+		status.state = inlets_text("no node");
+	}
+	status.state = inlet->settings->paused ? inlets_text("paused") : status.state;
+	const bool is_well = inlet->settings->paused || strcmp(status.state, "running") == 0;
+	inlet->since_ms =
+		inlet->since_ms == 0 || is_well != inlet->is_well ? now_ms : inlet->since_ms;
+	inlet->is_well = is_well;
+	status.state_ms = now_ms - inlet->since_ms;
+	status.changing = (inlet->changed_ms != 0 && now_ms < inlet->changed_ms + OBEYED_MS) ||
+			  (status.node[0] != '\0' && status.revision != inlet->revision);
+	status.revision = inlet->revision;
+	status.name = inlet->name;
+	status.inlet = inlet->settings;
+	status.done = inlet->done;
+	status.rejected = inlet->rejected;
+	status.parked = inlet->parked_count;
+	for (size_t i = 0; i < inlet->parked_count; i++) {
+		status.redriving += inlet->parked[i].is_redriven;
+	}
+	return status;
+}
+
+static void inlets_list(struct ac_inlets *inlets, struct ac_call *call)
+{
+	Troupe__Inlets__Status all[AC_INLETS_MAX], *pointers[AC_INLETS_MAX];
+	Troupe__Inlets__Listing listing = TROUPE__INLETS__LISTING__INIT;
+	listing.inlets = pointers;
+	for (uint32_t i = 0; i < AC_INLETS_MAX; i++) {
+		struct ac_inlet *inlet = &inlets->all[i];
+		const bool is_named = rt_bytes_is(call->in.id, inlet->name);
+		if (inlet->settings != NULL && (is_named || rt_bytes_is(call->in.id, "all"))) {
+			all[i] = inlets_status(inlet, rt_thread_now_ms(inlets->host->thread));
+			all[i].position = is_named && call->operation == AC_OP_INLETS_LIST
+						  ? inlet->position
+						  : NULL;
+			pointers[listing.n_inlets++] = &all[i];
+		}
+	}
+	ac_reply_message(call, &listing.base);
+}
+
+static void inlets_list_parked(
+	const struct ac_inlet *inlet, const Troupe__Inlets__Ask *ask, struct ac_call *call)
+{
+	Troupe__Inlets__Message *page[PAGE_COUNT];
+	Troupe__Inlets__Listing listing = TROUPE__INLETS__LISTING__INIT;
+	listing.parked = page;
+	for (size_t i = 0, bytes = 0; i < inlet->parked_count && listing.next == 0; i++) {
+		const struct ac_parked_message *parked = &inlet->parked[i];
+		if (parked->number > ask->after && (parked->is_redriven || !ask->redriven)) {
+			page[listing.n_parked++] = parked->message;
+			bytes += parked->bytes;
+			listing.next = listing.n_parked == PAGE_COUNT || bytes > PAGE_BYTES
+					       ? parked->number
+					       : 0;
+		}
+	}
+	ac_reply_message(call, &listing.base);
+}
+
+/* ---- changes ---- */
+
+static void inlets_set(struct ac_inlets *inlets, const Troupe__Inlets__Inlet *old,
+	Troupe__Inlets__Inlet next, const struct ac_call *call)
+{
+	char *maps[EARLIER_MAPS] = {old->map};
+	next.earlier_maps = maps;
+	next.n_earlier_maps = old->map[0] != '\0' && strcmp(old->map, next.map) != 0;
+	for (size_t i = 0; i < old->n_earlier_maps && next.n_earlier_maps < EARLIER_MAPS; i++) {
+		maps[next.n_earlier_maps++] = old->earlier_maps[i];
+	}
+	next.start = old->start;
+	next.created_ms = old->created_ms;
+	next.paused = old->paused;
+	next.skips = old->skips;
+	ac_inlet_table_change(inlets, call, &next.base, false);
+}
+
+static void inlets_add(struct ac_inlets *inlets, struct ac_inlet *old,
+	Troupe__Inlets__Inlet *settings, struct ac_call *call)
+{
+	struct rt_errinfo info = {.text = "field inlet: is missing"};
+	if (!ac_type_name_is_good(call->in.id) || rt_bytes_is(call->in.id, "all")) {
+		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
+			"the name of an inlet must match [a-z][a-z0-9_-]{0,31}, and not be "
+			"\"all\"");
+	} else if (settings == NULL || ac_inlet_check(settings, &info) != RT_OK) {
+		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST, "%s", info.text);
+	} else if (old == NULL && ac_inlet_table_find(inlets, rt_bytes_str("")) == NULL) {
+		ac_call_fail(call, TROUPE__CODE__CODE_TOO_LARGE,
+			"the cluster has %u inlets, which is the limit", AC_INLETS_MAX);
+	} else if (old != NULL &&
+		   (strcmp(ac_inlet_topic(old->settings), ac_inlet_topic(settings)) != 0 ||
+			   (settings->start[0] != '\0' &&
+				   strcmp(old->settings->start, settings->start) != 0))) {
+		ac_call_fail(call, TROUPE__CODE__CODE_REFUSED,
+			"the inlet %s exists with another source or start; remove it first",
+			old->name);
+	} else if (old != NULL && old->settings->mapper[0] != '\0' &&
+		   strcmp(old->settings->mapper, settings->mapper) != 0) {
+		ac_call_fail(call, TROUPE__CODE__CODE_REFUSED,
+			"the inlet %s exists with another mapper; remove it first", old->name);
+	} else {
+		Troupe__Inlets__Inlet fresh = TROUPE__INLETS__INLET__INIT;
+		fresh.start = settings->start;
+		fresh.created_ms = ac_host_wall_ms(inlets->host);
+		inlets_set(inlets, old != NULL ? old->settings : &fresh, *settings, call);
+	}
+}
+
+static void inlets_save(struct ac_inlets *inlets, const struct ac_inlet *inlet,
+	const Troupe__Inlets__Ask *ask, struct ac_call *call)
+{
+	for (size_t i = 0; i < ask->n_unparked; i++) {
+		ac_inlet_table_change(inlets, call, &ask->unparked[i]->base, true);
+	}
+	for (size_t i = 0; i < ask->n_parked; i++) {
+		const bool is_new = ac_inlet_table_find_parked(inlet, ask->parked[i]) == NULL;
+		if (is_new && !ask->redriven &&
+			(inlet->parked_count >= PARKED_MAX ||
+				inlet->parked_bytes >= PARKED_BYTES)) {
+			ac_call_fail(call, TROUPE__CODE__CODE_REFUSED,
+				"no more messages can be parked; redrive or drop some");
+			return;
+		}
+		/* A message that was dropped during its redrive stays dropped. */
+		if (!is_new || !ask->redriven) {
+			ac_inlet_table_change(inlets, call, &ask->parked[i]->base, false);
+		}
+	}
+	if (ask->position != NULL) {
+		ac_inlet_table_change(inlets, call, &ask->position->base, false);
+	}
+}
+
+static void inlets_unpark(struct ac_inlets *inlets, const struct ac_inlet *inlet,
+	const Troupe__Inlets__Ask *ask, struct ac_call *call)
+{
+	bool found = ask->all;
+	for (size_t i = inlet->parked_count; i-- > 0;) {
+		struct ac_parked_message *parked = &inlet->parked[i];
+		if (!ask->all && strcmp(parked->message->id, ask->message) != 0) {
+			continue;
+		}
+		found = true;
+		parked->is_redriven = !parked->message->cut;
+		if (call->operation == AC_OP_INLETS_DROP) {
+			ac_inlet_table_change(inlets, call, &parked->message->base, true);
+		}
+	}
+	if (!found) {
+		ac_call_fail(call, TROUPE__CODE__CODE_REFUSED,
+			"no such message is parked; see troupe inlet parked %s", inlet->name);
+	}
+}
+
+static void inlets_operate(struct ac_inlets *inlets, struct ac_inlet *inlet, struct ac_call *call)
+{
+	const Troupe__Inlets__Position position = TROUPE__INLETS__POSITION__INIT;
+	const bool removes = call->operation == AC_OP_INLETS_REMOVE,
+		   skips = call->operation == AC_OP_INLETS_SKIP;
+	if (removes && inlet->parked_count > 0) {
+		ac_call_fail(call, TROUPE__CODE__CODE_REFUSED,
+			"it has parked messages; redrive or drop them first");
+	} else if (skips &&
+		   (inlet->report == NULL || strcmp(inlet->report->state, "stopped") != 0)) {
+		ac_call_fail(call, TROUPE__CODE__CODE_REFUSED,
+			"it has not stopped at messages that its topic has lost");
+	} else {
+		inlet->settings->skips += skips;
+		inlet->settings->paused =
+			skips ? inlet->settings->paused : call->operation == AC_OP_INLETS_PAUSE;
+		if (removes) {
+			ac_inlet_table_change(inlets, call, &position.base, true);
+		}
+		ac_inlet_table_change(inlets, call, &inlet->settings->base, removes);
+	}
+}
+
+static void inlets_serve(
+	struct ac_inlets *inlets, const Troupe__Inlets__Ask *ask, struct ac_call *call)
+{
+	struct ac_inlet *inlet = ac_inlet_table_find(inlets, call->in.id);
+	const uint32_t operation = call->operation;
+	for (size_t i = 0; operation == AC_OP_INLETS_REPORT && i < ask->n_reports; i++) {
+		struct ac_inlet *named =
+			ac_inlet_table_find(inlets, rt_bytes_str(ask->reports[i]->name));
+		if (named != NULL && named->settings != NULL) {
+			inlets_take_report(
+				named, ask->reports[i], rt_thread_now_ms(inlets->host->thread));
+		}
+	}
+	if (operation == AC_OP_INLETS_ADD) {
+		inlets_add(inlets, inlet, ask->inlet, call);
+	} else if (operation == AC_OP_INLETS_REPORT ||
+		   (operation == AC_OP_INLETS_LIST &&
+			   (inlet != NULL || rt_bytes_is(call->in.id, "all")))) {
+		/* The response is all that these need. */
+	} else if (inlet == NULL || (operation == AC_OP_INLETS_SAVE &&
+					    ask->created_ms != inlet->settings->created_ms)) {
+		ac_call_fail(call, TROUPE__CODE__CODE_NOT_FOUND,
+			"there is no inlet \"%.*s\"; see troupe inlet list",
+			RT_BYTES_ARG(call->in.id));
+	} else if (operation == AC_OP_INLETS_PARKED) {
+		inlets_list_parked(inlet, ask, call);
+		return;
+	} else if (operation == AC_OP_INLETS_SAVE) {
+		inlets_save(inlets, inlet, ask, call);
+	} else if (operation == AC_OP_INLETS_REDRIVE || operation == AC_OP_INLETS_DROP) {
+		inlets_unpark(inlets, inlet, ask, call);
+	} else {
+		inlets_operate(inlets, inlet, call);
+	}
+	ac_inlet_table_write(inlets, call);
+	if (inlets->term == 0) {
+		ac_call_fail(call, TROUPE__CODE__CODE_UNKNOWN, "no memory for the record");
+	} else if (call->out.code == TROUPE__CODE__CODE_OK) {
+		inlets_list(inlets, call);
+	}
+}
+
+void ac_inlets_call(struct ac_inlets **inlets, struct ac_shard *shard, struct ac_call *call)
+{
+	struct ac_host *host = shard->host;
+	if (*inlets == NULL) {
+		*inlets = RT_MUST(calloc(1, sizeof(**inlets)));
+		(*inlets)->shard = shard;
+		(*inlets)->host = host;
+	}
+	Troupe__Inlets__Ask *ask = NULL;
+	if (host->failed || !shard->leading || !ac_inlet_table_is_loaded(*inlets)) {
+		ac_call_fail_retry(call, TROUPE__CODE__CODE_UNAVAILABLE, 20,
+			"the leader of shard 0 has not read the inlets yet");
+	} else if (host->read_only && !ac_call_has(call, AC_OP_IS_READ) &&
+		   !ac_reserve_take(&host->reserve, AC_RESERVE_CONSUMERS, call->in.payload.size)) {
+		ac_reply_disk_full(call, host);
+	} else {
+		ask = ac_payload_unpack(call, &troupe__inlets__ask__descriptor);
+	}
+	if (ask == NULL) {
+		ac_answer(host, call);
+		return;
+	}
+	const uint64_t before = (*inlets)->written;
+	inlets_serve(*inlets, ask, call);
+	troupe__inlets__ask__free_unpacked(ask, NULL);
+	if ((*inlets)->written > shard->committed) {
+		ac_shard_hold(shard,
+			(*inlets)->written > before ? AC_PENDING_RECORD : AC_PENDING_HELD,
+			(*inlets)->written, NULL, call);
+	} else {
+		ac_shard_answer(shard, call);
+	}
+}

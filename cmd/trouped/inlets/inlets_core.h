@@ -1,0 +1,153 @@
+/* inlets_core.h - what the files of the inlets share. Their functions may block for seconds. */
+#ifndef CMD_TROUPED_INLETS_INLETS_CORE_H
+#define CMD_TROUPED_INLETS_INLETS_CORE_H
+
+#include "actors/inlets/rules.h"
+#include "cmd/text.h"
+#include "cmd/trouped/inlets/inlets.h"
+#include "cmd/trouped/outlets/kafka_client.h"
+#include "proto/troupe.pb-c.h"
+#include "runtime/base/assert.h"
+#include "runtime/base/background.h"
+#include "runtime/base/clock.h"
+#include "sharding/shard.h"
+
+#define TD_INLET_BATCH       4096u
+#define TD_INLET_BATCH_BYTES (4u << 20)
+#define TD_INLET_CALL_MS     5000u
+
+struct td_inlets {
+	struct td_inlets_options options;
+	uv_rwlock_t gate;            /* held for reading while calls are submitted */
+	struct rt_background thread; /* Its lock guards the fields below. */
+	LIST_HEAD(, td_inlet) running;
+	Troupe__Inlets__Listing *listing; /* the last response to Report, or NULL */
+};
+
+struct td_inlet_client {
+	struct td_kafka_access access;
+	rd_kafka_t *client; /* NULL while disconnected */
+	rd_kafka_topic_t *topic;
+	uint32_t partitions;
+	rd_kafka_resp_err_t failure; /* of a record that was produced */
+};
+
+struct td_inlet {
+	LIST_ENTRY(td_inlet) in_running;
+	struct td_inlets *inlets;
+	char name[PR_TYPE_MAX + 1], by[PR_BY_MAX + 1];
+	/* They never change: other settings get another td_inlet. `paused` is always false here. */
+	Troupe__Inlets__Inlet *settings;
+	_Atomic bool is_paused, redrives, has_ended;
+	_Atomic uint64_t done, rejected, lag, oldest_ms;
+
+	struct rt_background thread; /* Its lock guards the next three fields. */
+	struct ac_calls received;
+	const char *state;
+	char error[TD_SINK_ERROR_BYTES];
+
+	/* The inlet's thread owns the rest. */
+	struct td_inlet_client outcomes;
+	uint64_t causes[SH_SHARDS_MAX]; /* the newest record of its commands in each shard */
+};
+
+/* ---- calls.c ---- */
+/* Submits the calls, and waits for all responses. The caller clears each call. */
+void td_inlets_call(struct td_inlets *inlets, struct ac_calls *calls);
+/* Calls the service. `in` has at least the kind, id and name. The caller frees *out, if it is given. */
+RT_NODISCARD rt_err td_inlets_ask(struct td_inlets *inlets, struct pr_call in,
+	const Troupe__Inlets__Ask *ask, Troupe__Inlets__Listing **out, struct rt_errinfo *info);
+/* Sends Save, with the inlet's commands as its causes, so that no restore has it without them. */
+RT_NODISCARD rt_err td_inlet_save(
+	struct td_inlet *inlet, Troupe__Inlets__Ask *ask, struct rt_errinfo *info);
+
+/* ---- batch.c ---- */
+/* What a message needs next. A batch does the first stage that any of its messages needs. */
+enum td_stage {
+	TD_STAGE_MAP,
+	TD_STAGE_PARK,
+	TD_STAGE_LOOK, /* for its command id, at the entities that earlier rules would have chosen */
+	TD_STAGE_PIN,
+	TD_STAGE_SEND,
+	TD_STAGE_TELL,
+	TD_STAGE_DONE
+};
+
+struct td_inlet_item {
+	Troupe__Inlets__Message *message;
+	struct ac_call *request; /* that of a webhook */
+	enum td_stage stage;
+	uint32_t looked; /* how many earlier rules are dealt with */
+	char command_id[28];
+	uint64_t order[2]; /* hashes of its entity and its key */
+	struct pr_call command;
+	struct ac_call call;
+	bool is_called, has_failed; /* in the last round; in its last call */
+	const char *outcome;
+};
+
+struct td_inlet_batch {
+	struct td_inlet_item *items;
+	size_t count, cap;
+	bool is_redrive;
+	struct rt_arena arena; /* for all that the items point to */
+};
+
+void td_inlet_batch_init(struct td_inlet_batch *batch);
+void td_inlet_batch_clear(struct td_inlet_batch *batch);
+void td_inlet_batch_done(struct td_inlet_batch *batch);
+struct td_inlet_item *td_inlet_batch_add(const struct td_inlet *inlet, struct td_inlet_batch *batch,
+	Troupe__Inlets__Message *message);
+/* Makes one round of calls. Returns RT_OK if all messages are done, RT_E_AGAIN if some have got
+ * further, and otherwise the reason why none has. It may be called again in any case. */
+RT_NODISCARD rt_err td_inlet_batch_step(
+	struct td_inlet *inlet, struct td_inlet_batch *batch, struct rt_errinfo *info);
+
+/* ---- kafka_connection.c ---- */
+/* Connects to the inlet's topic, or to that of its outcomes. Close it whatever the result. */
+RT_NODISCARD rt_err td_inlet_client_open(
+	const struct td_inlet *inlet, struct td_inlet_client *kafka, struct rt_errinfo *info);
+void td_inlet_client_close(struct td_inlet_client *kafka);
+
+/* ---- outcomes.c ---- */
+/* Publishes the outcomes of the messages at TD_STAGE_TELL. With NULL, it only connects. */
+RT_NODISCARD rt_err td_inlet_tell(
+	struct td_inlet *inlet, const struct td_inlet_batch *batch, struct rt_errinfo *info);
+
+/* ---- kafka_source.c ---- */
+struct td_inlet_source {
+	struct td_inlet_client kafka;
+	Troupe__Inlets__Partition *partitions; /* how far each has been read */
+	uint64_t *ends;
+	uint64_t checked_ms, saved_ms;
+	bool is_saved, skips, has_read;
+};
+/* Connects at the stored position, or checks the topic now and then. This function and the next
+ * return RT_E_CORRUPT if the topic has lost messages, and RT_E_AGAIN if it has only changed. After
+ * any error, close the source and clear the batch. */
+RT_NODISCARD rt_err td_inlet_source_check(
+	struct td_inlet *inlet, struct td_inlet_source *source, struct rt_errinfo *info);
+/* Fills an empty batch, unless the inlet is paused. All messages read so far must be done. */
+RT_NODISCARD rt_err td_inlet_source_read(struct td_inlet *inlet, struct td_inlet_source *source,
+	struct td_inlet_batch *batch, struct rt_errinfo *info);
+uint64_t td_inlet_source_lag(const struct td_inlet_source *source);
+void td_inlet_source_close(struct td_inlet_source *source);
+
+/* ---- signatures.c ---- */
+#define TD_INLET_SECRETS 4u
+struct td_inlet_secrets {
+	struct rt_bytes keys[TD_INLET_SECRETS];
+	uint32_t count;
+};
+/* Reads the inlet's signing secrets into the arena. With NULL as inlet, it only checks the file. */
+RT_NODISCARD rt_err td_inlet_secrets_read(const char *path, const struct td_inlet *inlet,
+	struct rt_arena *arena, struct td_inlet_secrets *out, struct rt_errinfo *info);
+/* Returns NULL, and sets the message's id, if it is signed. Otherwise returns what is wrong. */
+const char *td_inlet_verify(const struct td_inlet *inlet, const struct td_inlet_secrets *secrets,
+	Troupe__Inlets__Message *message, struct rt_arena *arena);
+
+/* ---- runner.c ---- */
+/* The function of an inlet's thread. */
+void td_inlet_run(void *arg);
+
+#endif

@@ -1,0 +1,335 @@
+/*
+ * kafka_source.c - reads all partitions of an inlet's topic from the position that the cluster stores.
+ *
+ * The consumer assigns the partitions itself and joins no group, so there are no rebalances, and no
+ * offset in Kafka that a restore would contradict.
+ */
+#include <inttypes.h>
+
+#include "cmd/trouped/inlets/inlets_core.h"
+#include "proto/utf8.h"
+#include "runtime/base/instant.h"
+
+#define PARTITIONS_MAX 4096u
+#define POLL_MS        100
+#define SAVE_MS        1000u
+#define CHECK_MS       5000u
+
+/* ---- the position ---- */
+
+static rt_err inlet_source_save(
+	struct td_inlet *inlet, struct td_inlet_source *source, struct rt_errinfo *info)
+{
+	Troupe__Inlets__Partition *pointers[PARTITIONS_MAX];
+	Troupe__Inlets__Position position = TROUPE__INLETS__POSITION__INIT;
+	Troupe__Inlets__Ask ask = TROUPE__INLETS__ASK__INIT;
+	for (position.partitions = pointers; position.n_partitions < source->kafka.partitions;
+		position.n_partitions++) {
+		pointers[position.n_partitions] = &source->partitions[position.n_partitions];
+	}
+	position.skips = inlet->settings->skips;
+	ask.position = &position;
+	RT_TRY(td_inlet_save(inlet, &ask, info));
+	source->is_saved = true;
+	source->saved_ms = rt_clock_now_ms();
+	return RT_OK;
+}
+
+/* Sets each partition's first offset at or after a time, if it has one. The times -2 and -1 stand
+ * for its beginning, and for the end of what is committed. */
+static rt_err inlet_source_find(
+	struct td_inlet_client *kafka, int64_t time_ms, uint64_t *out, struct rt_errinfo *info)
+{
+	rd_kafka_topic_partition_list_t *list =
+		RT_MUST(td_kafka.topic_partition_list_new((int)kafka->partitions));
+	for (uint32_t i = 0; i < kafka->partitions; i++) {
+		td_kafka.topic_partition_list_add(list, kafka->access.url.topic, (int32_t)i)
+			->offset = time_ms;
+	}
+	rd_kafka_resp_err_t code =
+		td_kafka.offsets_for_times(kafka->client, list, TD_INLET_CALL_MS);
+	for (int i = 0; code == RD_KAFKA_RESP_ERR_NO_ERROR && i < list->cnt; i++) {
+		const rd_kafka_topic_partition_t *found = &list->elems[i];
+		code = found->err == RD_KAFKA_RESP_ERR_NO_ERROR && found->offset < 0 && time_ms < 0
+			       ? RD_KAFKA_RESP_ERR_LEADER_NOT_AVAILABLE
+			       : found->err;
+		out[found->partition] = code == RD_KAFKA_RESP_ERR_NO_ERROR && found->offset >= 0
+						? (uint64_t)found->offset
+						: out[found->partition];
+	}
+	td_kafka.topic_partition_list_destroy(list);
+	return td_kafka_check(&kafka->access, "find the topic's offsets", code, NULL, info);
+}
+
+static rt_err inlet_source_fail_replaced(
+	const struct td_inlet *inlet, uint32_t partition, struct rt_errinfo *info)
+{
+	return rt_errinfo_set(info, RT_E_CORRUPT,
+		"partition %u no longer has the last message that was read, as in a topic that was "
+		"created again; `troupe inlet skip %s` reads it from its beginning",
+		partition, inlet->name);
+}
+
+/* Takes the stored position, and compares it with what the topic has from `firsts` on. */
+static rt_err inlet_source_resume(const struct td_inlet *inlet, struct td_inlet_source *source,
+	const Troupe__Inlets__Position *stored, const uint64_t *firsts, struct rt_errinfo *info)
+{
+	source->skips = stored->skips != inlet->settings->skips;
+	source->is_saved = !source->skips;
+	for (uint32_t i = 0; i < source->kafka.partitions; i++) {
+		Troupe__Inlets__Partition *partition = &source->partitions[i];
+		if (i < stored->n_partitions) {
+			partition->next = stored->partitions[i]->next;
+			partition->last = stored->partitions[i]->last;
+			partition->last_ms =
+				partition->last >= firsts[i] ? stored->partitions[i]->last_ms : 0;
+		}
+		if (source->skips &&
+			(partition->next < firsts[i] || partition->next > source->ends[i])) {
+			partition->next = firsts[i];
+			partition->last_ms = 0;
+		} else if (partition->next > source->ends[i]) {
+			return inlet_source_fail_replaced(inlet, i, info);
+		} else if (partition->next < firsts[i]) {
+			return rt_errinfo_set(info, RT_E_CORRUPT,
+				"Kafka has removed the offsets %" PRIu64 " to %" PRIu64
+				" of partition %u before they were read; `troupe inlet skip %s` "
+				"goes on without them",
+				partition->next, firsts[i] - 1, i, inlet->name);
+		}
+	}
+	return RT_OK;
+}
+
+static rt_err inlet_source_place(struct td_inlet *inlet, struct td_inlet_source *source,
+	const Troupe__Inlets__Position *stored, struct rt_errinfo *info)
+{
+	struct td_inlet_client *kafka = &source->kafka;
+	uint64_t firsts[PARTITIONS_MAX] = {0}, start_ms = 0;
+	RT_TRY(inlet_source_find(kafka, RD_KAFKA_OFFSET_BEGINNING, firsts, info));
+	RT_TRY(inlet_source_find(kafka, RD_KAFKA_OFFSET_END, source->ends, info));
+	if (stored != NULL) {
+		return inlet_source_resume(inlet, source, stored, firsts, info);
+	}
+	if (inlet->settings->start[0] != '\0') {
+		memcpy(firsts, source->ends, kafka->partitions * sizeof(*firsts));
+	}
+	if (rt_instant_parse(inlet->settings->start, &start_ms)) {
+		RT_TRY(inlet_source_find(kafka, (int64_t)start_ms, firsts, info));
+	}
+	for (uint32_t i = 0; i < kafka->partitions; i++) {
+		source->partitions[i].next = firsts[i];
+	}
+	return inlet_source_save(inlet, source, info);
+}
+
+/* ---- connecting ---- */
+
+/* Each partition begins with the last message that was handled, to see that it is still the same. */
+static rt_err inlet_source_assign(struct td_inlet_source *source, struct rt_errinfo *info)
+{
+	struct td_inlet_client *kafka = &source->kafka;
+	rd_kafka_topic_partition_list_t *list =
+		RT_MUST(td_kafka.topic_partition_list_new((int)kafka->partitions));
+	for (uint32_t i = 0; i < kafka->partitions; i++) {
+		const Troupe__Inlets__Partition *partition = &source->partitions[i];
+		td_kafka.topic_partition_list_add(list, kafka->access.url.topic, (int32_t)i)
+			->offset =
+			(int64_t)(partition->last_ms != 0 ? partition->last : partition->next);
+	}
+	const rd_kafka_resp_err_t code = td_kafka.assign(kafka->client, list);
+	td_kafka.topic_partition_list_destroy(list);
+	return td_kafka_check(&kafka->access, "read the topic", code, NULL, info);
+}
+
+static rt_err inlet_source_open(
+	struct td_inlet *inlet, struct td_inlet_source *source, struct rt_errinfo *info)
+{
+	const Troupe__Inlets__Ask ask = TROUPE__INLETS__ASK__INIT;
+	const struct pr_call in = {.kind = TROUPE__KIND__KIND_QUERY,
+		.id = rt_bytes_str(inlet->name),
+		.name = rt_bytes_str("List")};
+	Troupe__Inlets__Listing *listing = NULL;
+	RT_TRY(td_inlet_tell(inlet, NULL, info));
+	RT_TRY(td_inlet_client_open(inlet, &source->kafka, info));
+	const uint32_t count = source->kafka.partitions;
+	if (count == 0 || count > PARTITIONS_MAX) {
+		return rt_errinfo_set(info, RT_E_TOOLARGE,
+			"the topic has %u partitions; an inlet reads 1 to %u", count,
+			PARTITIONS_MAX);
+	}
+	(void)td_kafka.poll_set_consumer(source->kafka.client);
+	source->ends = RT_MUST(calloc(count, sizeof(*source->ends)));
+	source->partitions = RT_MUST(calloc(count, sizeof(*source->partitions)));
+	for (uint32_t i = 0; i < count; i++) {
+		troupe__inlets__partition__init(&source->partitions[i]);
+	}
+	RT_TRY(td_inlets_ask(inlet->inlets, in, &ask, &listing, info));
+	/* Otherwise the inlet has changed, and this thread is about to be replaced. */
+	const Troupe__Inlets__Inlet *now =
+		listing->n_inlets == 1 ? listing->inlets[0]->inlet : NULL;
+	const bool is_same = now != NULL && now->created_ms == inlet->settings->created_ms &&
+			     now->skips == inlet->settings->skips;
+	const rt_err err =
+		is_same ? inlet_source_place(inlet, source, listing->inlets[0]->position, info)
+			: RT_E_AGAIN;
+	troupe__inlets__listing__free_unpacked(listing, NULL);
+	source->saved_ms = source->checked_ms = rt_clock_now_ms();
+	return err == RT_OK ? inlet_source_assign(source, info) : err;
+}
+
+void td_inlet_source_close(struct td_inlet_source *source)
+{
+	td_inlet_client_close(&source->kafka);
+	free(source->partitions);
+	free(source->ends);
+	*source = (struct td_inlet_source){0};
+}
+
+rt_err td_inlet_source_check(
+	struct td_inlet *inlet, struct td_inlet_source *source, struct rt_errinfo *info)
+{
+	struct td_inlet_client *kafka = &source->kafka;
+	uint32_t count = 0;
+	if (kafka->client == NULL) {
+		return inlet_source_open(inlet, source, info);
+	}
+	if (rt_clock_now_ms() < source->checked_ms + CHECK_MS) {
+		return RT_OK;
+	}
+	RT_TRY(td_kafka_topic_find(&kafka->access, kafka->client, kafka->topic, &count, info));
+	RT_TRY(count == kafka->partitions
+			? inlet_source_find(kafka, RD_KAFKA_OFFSET_END, source->ends, info)
+			: RT_E_AGAIN);
+	source->checked_ms = rt_clock_now_ms();
+	return RT_OK;
+}
+
+uint64_t td_inlet_source_lag(const struct td_inlet_source *source)
+{
+	uint64_t lag = 0;
+	for (uint32_t i = 0; i < source->kafka.partitions; i++) {
+		lag += source->ends[i] > source->partitions[i].next
+			       ? source->ends[i] - source->partitions[i].next
+			       : 0;
+	}
+	return lag;
+}
+
+/* ---- reading ---- */
+
+static ProtobufCBinaryData inlet_source_copy(struct rt_arena *arena, const void *data, size_t size)
+{
+	return (ProtobufCBinaryData){
+		size, RT_MUST(rt_arena_copy(arena, size > 0 ? data : "", size))};
+}
+
+static Troupe__Inlets__Message *inlet_source_message(
+	const rd_kafka_message_t *record, uint64_t time_ms, struct rt_arena *arena)
+{
+	Troupe__Inlets__Message *message = RT_MUST(rt_arena_alloc(arena, sizeof(*message)));
+	rd_kafka_headers_t *headers = NULL;
+	char id[48], *end = rt_put_decimal(id, (uint64_t)record->partition);
+	*end++ = ':';
+	end = rt_put_decimal(end, (uint64_t)record->offset);
+	troupe__inlets__message__init(message);
+	message->id = (char *)inlet_source_copy(arena, id, (size_t)(end - id)).data;
+	message->key = inlet_source_copy(arena, record->key, record->key_len);
+	message->value = inlet_source_copy(arena, record->payload, record->len);
+	message->time_ms = time_ms;
+	if (td_kafka.message_headers(record, &headers) == RD_KAFKA_RESP_ERR_NO_ERROR) {
+		message->n_headers = td_kafka.header_cnt(headers);
+		message->headers =
+			RT_MUST(rt_arena_alloc(arena, (message->n_headers + 1) * sizeof(void *)));
+	}
+	for (size_t i = 0; i < message->n_headers; i++) {
+		Troupe__Inlets__Header *header = message->headers[i] =
+			RT_MUST(rt_arena_alloc(arena, sizeof(*header)));
+		const char *name = "";
+		const void *value = NULL;
+		size_t size = 0;
+		(void)td_kafka.header_get_all(headers, i, &name, &value, &size);
+		troupe__inlets__header__init(header);
+		header->name = (char *)inlet_source_copy(arena, name, strlen(name)).data;
+		pr_utf8_sanitize(header->name, strlen(name));
+		header->value = inlet_source_copy(arena, value, size);
+	}
+	return message;
+}
+
+/* librdkafka reconnects by itself, and the regular check reports brokers that stay away. */
+static rt_err inlet_source_take_error(
+	struct td_inlet_source *source, const rd_kafka_message_t *record, struct rt_errinfo *info)
+{
+	const rd_kafka_resp_err_t code = record->err;
+	if (code == RD_KAFKA_RESP_ERR__TRANSPORT || code == RD_KAFKA_RESP_ERR__ALL_BROKERS_DOWN ||
+		code == RD_KAFKA_RESP_ERR__RESOLVE || code == RD_KAFKA_RESP_ERR__TIMED_OUT) {
+		return RT_OK;
+	}
+	return code == RD_KAFKA_RESP_ERR__AUTO_OFFSET_RESET
+		       ? RT_E_AGAIN
+		       : td_kafka_check(&source->kafka.access, "read the topic", code, NULL, info);
+}
+
+static rt_err inlet_source_take(struct td_inlet *inlet, struct td_inlet_source *source,
+	struct td_inlet_batch *batch, const rd_kafka_message_t *record, struct rt_errinfo *info)
+{
+	const bool is_end = record->err == RD_KAFKA_RESP_ERR__PARTITION_EOF;
+	if ((record->err != RD_KAFKA_RESP_ERR_NO_ERROR && !is_end) ||
+		(uint32_t)record->partition >= source->kafka.partitions || record->offset < 0) {
+		return inlet_source_take_error(source, record, info);
+	}
+	Troupe__Inlets__Partition *partition = &source->partitions[record->partition];
+	const int64_t stamp = is_end ? 0 : td_kafka.message_timestamp(record, NULL);
+	const uint64_t offset = (uint64_t)record->offset, time_ms = stamp > 0 ? (uint64_t)stamp : 0;
+	if (!is_end && offset < partition->next &&
+		(offset != partition->last || time_ms != partition->last_ms)) {
+		return inlet_source_fail_replaced(inlet, (uint32_t)record->partition, info);
+	}
+	source->has_read = true;
+	/* The end may lie beyond the last message, after aborted records and transactions' markers. */
+	if (offset + !is_end > partition->next) {
+		partition->next = offset + !is_end;
+		source->is_saved = false;
+		if (!is_end) {
+			partition->last = offset;
+			partition->last_ms = time_ms;
+			(void)td_inlet_batch_add(
+				inlet, batch, inlet_source_message(record, time_ms, &batch->arena));
+		}
+	}
+	return RT_OK;
+}
+
+/* The stored position is of another topic, so all of it goes. Messages that are read again are
+ * recognized by their command ids. */
+static rt_err inlet_source_begin_again(
+	struct td_inlet *inlet, struct td_inlet_source *source, struct rt_errinfo *info)
+{
+	RT_TRY(inlet_source_find(&source->kafka, RD_KAFKA_OFFSET_BEGINNING, source->ends, info));
+	for (uint32_t i = 0; i < source->kafka.partitions; i++) {
+		source->partitions[i].next = source->ends[i];
+		source->partitions[i].last_ms = 0;
+	}
+	RT_TRY(inlet_source_save(inlet, source, info));
+	return RT_E_AGAIN;
+}
+
+rt_err td_inlet_source_read(struct td_inlet *inlet, struct td_inlet_source *source,
+	struct td_inlet_batch *batch, struct rt_errinfo *info)
+{
+	rd_kafka_message_t *record;
+	rt_err err = RT_OK;
+	if (!source->is_saved && rt_clock_now_ms() >= source->saved_ms + SAVE_MS) {
+		RT_TRY(inlet_source_save(inlet, source, info));
+	}
+	while (err == RT_OK && !inlet->is_paused && batch->count < TD_INLET_BATCH &&
+		batch->arena.used_bytes < TD_INLET_BATCH_BYTES &&
+		(record = td_kafka.consumer_poll(
+			 source->kafka.client, batch->count == 0 ? POLL_MS : 0)) != NULL) {
+		err = inlet_source_take(inlet, source, batch, record, info);
+		td_kafka.message_destroy(record);
+	}
+	return err == RT_E_CORRUPT && source->skips ? inlet_source_begin_again(inlet, source, info)
+						    : err;
+}
