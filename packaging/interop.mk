@@ -5,7 +5,7 @@ INTEROP := build/interop
 GO_ENV  := GOPATH=$(CURDIR)/$(INTEROP)/go GOCACHE=$(CURDIR)/$(INTEROP)/go-cache GOFLAGS=-modcacherw
 
 .PHONY: interop
-interop: sdk interop-metrics interop-kafka interop-history interop-bucket interop-oidc interop-helm
+interop: sdk interop-metrics interop-kafka interop-history interop-bucket interop-oidc interop-helm interop-webhooks
 	$(Q)$(MAKE) --no-print-directory V=release all
 	$(Q)[ -x $(INTEROP)/venv/bin/python ] || python3 -m venv $(INTEROP)/venv
 	$(Q)$(INTEROP)/venv/bin/pip install --quiet --disable-pip-version-check pynng==0.9.0
@@ -76,13 +76,13 @@ interop-metrics:
 	  @grafana/schema@13.2.3 typescript@5
 	$(Q)TOOLS=$(METRICS) $(PYTHON) tests/interop/prometheus.py
 
-# Outlets against a Kafka broker from Maven. Kafka 4 accepts SCRAM only from a newer librdkafka than Debian 12 has, so
+# Outlets and inlets against a Kafka broker from Maven. Kafka 4 accepts SCRAM only from a newer librdkafka than Debian 12 has, so
 # that case uses the one in the wheel of librdkafka's makers.
 # KAFKA_EVENTS=1000000 KAFKA_DOWN_SECONDS=600 is the long form.
 NEWER_LIBRDKAFKA := $(CURDIR)/$(INTEROP)/kafka/newer/confluent_kafka.libs
 .PHONY: interop-kafka
 interop-kafka:
-	$(Q)$(MAKE) --no-print-directory V=release trouped troupe
+	$(Q)$(MAKE) --no-print-directory V=release trouped troupe typescript
 	$(Q)[ -x $(INTEROP)/venv/bin/python ] || python3 -m venv $(INTEROP)/venv
 	$(Q)[ -f $(NEWER_LIBRDKAFKA)/librdkafka.so.1 ] || { \
 	  $(INTEROP)/venv/bin/pip install --quiet --disable-pip-version-check --no-deps --upgrade \
@@ -90,6 +90,19 @@ interop-kafka:
 	  cd $(NEWER_LIBRDKAFKA) && ln -s librdkafka-*.so.1 librdkafka.so.1; }
 	$(Q)NEWER_LIBRDKAFKA=$(NEWER_LIBRDKAFKA) $(PYTHON) tests/interop/kafka_outlets.py
 	$(Q)$(PYTHON) tests/interop/kafka_faults.py
+	$(Q)export NEWER_LIBRDKAFKA=$(NEWER_LIBRDKAFKA) PYTHONPATH=$(INTEROP)/kafka/newer; \
+	  $(PYTHON) tests/interop/kafka_inlets.py && $(PYTHON) tests/interop/kafka_inlet_faults.py
+
+# The SDKs of CloudEvents and Standard Webhooks, and the signatures of Stripe's and GitHub's libraries.
+.PHONY: interop-webhooks
+interop-webhooks:
+	$(Q)$(MAKE) --no-print-directory V=release trouped troupe
+	$(Q)[ -x $(INTEROP)/venv/bin/python ] || python3 -m venv $(INTEROP)/venv
+	$(Q)$(INTEROP)/venv/bin/pip install --quiet --disable-pip-version-check cloudevents==2.2.0 standardwebhooks==1.0.0
+	$(Q)mkdir -p $(INTEROP)/webhooks && cd $(INTEROP)/webhooks && echo '{}' > package.json && \
+	  npm install --silent --no-audit --no-fund --ignore-scripts cloudevents@10 standardwebhooks@1 stripe@18 \
+	    @octokit/webhooks-methods@6
+	$(Q)$(INTEROP)/venv/bin/python tests/interop/webhook_sdks.py
 
 # Clients made of /openapi.json for Python, TypeScript and Java. Not part of `make test-full` either.
 CLIENTS := $(INTEROP)/clients

@@ -7,6 +7,7 @@
 #define AC_INLETS_MAX          32u
 #define AC_INLET_WEBHOOK       "webhook:"     /* the prefix of the sources that are not Kafka */
 #define AC_INLET_MESSAGE_BYTES (240u * 1024u) /* the largest message that is parked whole */
+#define AC_INLET_RETRY_DAYS    4u /* The senders of webhooks retry for a little over 3. */
 /* A built-in command of every entity, which changes nothing. Its `content` is a hash of the entity
  * that a mapper has chosen for a message, so a repeat fails if the mapper now chooses another. */
 #define AC_PIN_COMMAND         "$Pin"

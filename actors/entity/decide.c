@@ -454,9 +454,14 @@ static bool decision_take_repeat(
 
 /* Returns true, and fails the call with GONE, if the call is a transaction's part that must not run
  * again and only asks for its stored response. Call it after the lookup of that response has found
- * nothing. */
+ * nothing. An inlet asks the same with an `expected` that no entity has. */
 static bool decision_is_only_lookup(struct ac_call *call)
 {
+	if (call->in.expected == PS_SEQ_MAX && ps_id_is_lasting(call->in.command_id)) {
+		ac_call_fail(
+			call, TROUPE__CODE__CODE_CONFLICT, "the entity has not got this message");
+		return true;
+	}
 	if (call->part == NULL || call->part->lookup != AC_PART_ONLY_LOOKUP) {
 		return false;
 	}

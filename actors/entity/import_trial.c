@@ -107,7 +107,8 @@ struct ac_import_trial *ac_import_trial_take(struct ac_shard *shard, struct ac_c
 			"field payload: is not a page of events to try out");
 	} else if (has_gap) {
 		ac_call_fail(call, TROUPE__CODE__CODE_CONFLICT,
-			"the trial of its events was interrupted; run the import again");
+			"the trial of its events was interrupted; run the import again, with a "
+			"longer --timeout");
 	} else if (page.more) {
 		LIST_INSERT_HEAD(&shard->trials, trial, in_shard);
 		rt_timer_start(shard->host->thread, &trial->expiry, EXPIRY_MS);

@@ -50,7 +50,7 @@ static bool repeat_compute_content(
 	 * retry from a reused id, is then known only if the caller supplied one. */
 	call->content = call->in.content != 0 ? ac_content_of_hash(&call->in, 0) : 0;
 	bool good = true;
-	if (command != NULL) {
+	if (command != NULL && !(call->content != 0 && ps_id_is_lasting(call->in.command_id))) {
 		good = ac_payload_check(codec, call, command->message, &payload);
 	} else if (call->content == 0 && ac_effect_is_command(call->in.name)) {
 		good = ac_payload_check(codec, call, &troupe__work__effect__descriptor, &payload);

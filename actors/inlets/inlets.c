@@ -7,6 +7,7 @@
 #include "actors/inlets/table.h"
 #include "proto/pack.h"
 #include "proto/troupe.pb-c.h"
+#include "runtime/base/instant.h"
 
 #define LEASE_MS     4000u
 #define OBEYED_MS    1200u  /* by then each node has reported */
@@ -90,7 +91,8 @@ static void inlets_list(struct ac_inlets *inlets, struct ac_call *call)
 	for (uint32_t i = 0; i < AC_INLETS_MAX; i++) {
 		struct ac_inlet *inlet = &inlets->all[i];
 		const bool is_named = rt_bytes_is(call->in.id, inlet->name);
-		if (inlet->settings != NULL && (is_named || rt_bytes_is(call->in.id, "all"))) {
+		if (inlet->settings != NULL && inlet->settings->removed_ms == 0 &&
+			(is_named || rt_bytes_is(call->in.id, "all"))) {
 			all[i] = inlets_status(inlet, rt_thread_now_ms(inlets->host->thread));
 			all[i].position = is_named && call->operation == AC_OP_INLETS_LIST
 						  ? inlet->position
@@ -134,39 +136,95 @@ static void inlets_set(struct ac_inlets *inlets, const Troupe__Inlets__Inlet *ol
 	next.start = old->start;
 	next.created_ms = old->created_ms;
 	next.paused = old->paused;
+	next.removed_ms = 0;
 	next.skips = old->skips;
 	ac_inlet_table_change(inlets, call, &next.base, false);
 }
 
-static void inlets_add(struct ac_inlets *inlets, struct ac_inlet *old,
-	Troupe__Inlets__Inlet *settings, struct ac_call *call)
+/* Returns a free slot, or else that of the inlet that was removed first, or else NULL. */
+static struct ac_inlet *inlets_spare_slot(struct ac_inlets *inlets)
 {
+	struct ac_inlet *oldest = NULL;
+	for (struct ac_inlet *one = inlets->all; one < inlets->all + AC_INLETS_MAX; one++) {
+		if (one->settings == NULL) {
+			return one;
+		}
+		const uint64_t removed_ms = one->settings->removed_ms;
+		if (removed_ms != 0 &&
+			(oldest == NULL || removed_ms < oldest->settings->removed_ms)) {
+			oldest = one;
+		}
+	}
+	return oldest;
+}
+
+/* Makes a new inlet in the slot. It inherits only the earlier rules of one with the same name. */
+static void inlets_begin(struct ac_inlets *inlets, struct ac_inlet *slot,
+	const Troupe__Inlets__Inlet *settings, const struct ac_call *call)
+{
+	const Troupe__Inlets__Position position = TROUPE__INLETS__POSITION__INIT;
+	Troupe__Inlets__Inlet fresh = TROUPE__INLETS__INLET__INIT;
+	const struct ac_call former = {
+		.in = {.type = call->in.type, .id = rt_bytes_str(slot->name)}};
+	if (slot->settings != NULL) {
+		ac_inlet_table_change(inlets, &former, &position.base, true);
+		if (rt_bytes_equal(former.in.id, call->in.id)) {
+			fresh = *slot->settings;
+		} else {
+			ac_inlet_table_change(inlets, &former, &slot->settings->base, true);
+		}
+	}
+	fresh.start = settings->start[0] != '\0' ? settings->start : inlets_text("beginning");
+	fresh.created_ms = ac_host_wall_ms(inlets->host);
+	inlets_set(inlets, &fresh, *settings, call);
+}
+
+static void inlets_add_again(struct ac_inlets *inlets, struct ac_inlet *inlet,
+	const Troupe__Inlets__Inlet *settings, struct ac_call *call)
+{
+	const Troupe__Inlets__Inlet *old = inlet->settings;
+	const bool moves = strcmp(ac_inlet_topic(old), ac_inlet_topic(settings)) != 0,
+		   has_start = settings->start[0] != '\0';
+	if (old->removed_ms != 0 && (moves || has_start || ac_inlet_is_webhook(old))) {
+		inlets_begin(inlets, inlet, settings, call);
+	} else if (moves || (has_start && strcmp(old->start, settings->start) != 0)) {
+		ac_call_fail(call, TROUPE__CODE__CODE_REFUSED,
+			"the inlet %s exists with another source or start; remove it first",
+			inlet->name);
+	} else if (old->mapper[0] != '\0' && strcmp(old->mapper, settings->mapper) != 0) {
+		ac_call_fail(call, TROUPE__CODE__CODE_REFUSED,
+			"only the mapper %s knows which entities have got earlier messages; change "
+			"its "
+			"code instead, or remove the inlet and add it again%s",
+			old->mapper, ac_inlet_is_webhook(old) ? "" : " with --start");
+	} else {
+		inlets_set(inlets, old, *settings, call);
+	}
+}
+
+static void inlets_add(
+	struct ac_inlets *inlets, const Troupe__Inlets__Inlet *settings, struct ac_call *call)
+{
+	struct ac_inlet *old = ac_inlet_table_find(inlets, call->in.id),
+			*slot = inlets_spare_slot(inlets);
 	struct rt_errinfo info = {.text = "field inlet: is missing"};
+	uint64_t start_ms;
 	if (!ac_type_name_is_good(call->in.id) || rt_bytes_is(call->in.id, "all")) {
 		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
 			"the name of an inlet must match [a-z][a-z0-9_-]{0,31}, and not be "
 			"\"all\"");
 	} else if (settings == NULL || ac_inlet_check(settings, &info) != RT_OK) {
 		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST, "%s", info.text);
-	} else if (old == NULL && ac_inlet_table_find(inlets, rt_bytes_str("")) == NULL) {
+	} else if (rt_instant_parse(settings->start, &start_ms) &&
+		   start_ms > ac_host_wall_ms(inlets->host)) {
+		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST, "--start: lies in the future");
+	} else if (old != NULL) {
+		inlets_add_again(inlets, old, settings, call);
+	} else if (slot != NULL) {
+		inlets_begin(inlets, slot, settings, call);
+	} else {
 		ac_call_fail(call, TROUPE__CODE__CODE_TOO_LARGE,
 			"the cluster has %u inlets, which is the limit", AC_INLETS_MAX);
-	} else if (old != NULL &&
-		   (strcmp(ac_inlet_topic(old->settings), ac_inlet_topic(settings)) != 0 ||
-			   (settings->start[0] != '\0' &&
-				   strcmp(old->settings->start, settings->start) != 0))) {
-		ac_call_fail(call, TROUPE__CODE__CODE_REFUSED,
-			"the inlet %s exists with another source or start; remove it first",
-			old->name);
-	} else if (old != NULL && old->settings->mapper[0] != '\0' &&
-		   strcmp(old->settings->mapper, settings->mapper) != 0) {
-		ac_call_fail(call, TROUPE__CODE__CODE_REFUSED,
-			"the inlet %s exists with another mapper; remove it first", old->name);
-	} else {
-		Troupe__Inlets__Inlet fresh = TROUPE__INLETS__INLET__INIT;
-		fresh.start = settings->start;
-		fresh.created_ms = ac_host_wall_ms(inlets->host);
-		inlets_set(inlets, old != NULL ? old->settings : &fresh, *settings, call);
 	}
 }
 
@@ -218,7 +276,6 @@ static void inlets_unpark(struct ac_inlets *inlets, const struct ac_inlet *inlet
 
 static void inlets_operate(struct ac_inlets *inlets, struct ac_inlet *inlet, struct ac_call *call)
 {
-	const Troupe__Inlets__Position position = TROUPE__INLETS__POSITION__INIT;
 	const bool removes = call->operation == AC_OP_INLETS_REMOVE,
 		   skips = call->operation == AC_OP_INLETS_SKIP;
 	if (removes && inlet->parked_count > 0) {
@@ -232,10 +289,8 @@ static void inlets_operate(struct ac_inlets *inlets, struct ac_inlet *inlet, str
 		inlet->settings->skips += skips;
 		inlet->settings->paused =
 			skips ? inlet->settings->paused : call->operation == AC_OP_INLETS_PAUSE;
-		if (removes) {
-			ac_inlet_table_change(inlets, call, &position.base, true);
-		}
-		ac_inlet_table_change(inlets, call, &inlet->settings->base, removes);
+		inlet->settings->removed_ms = removes ? ac_host_wall_ms(inlets->host) : 0;
+		ac_inlet_table_change(inlets, call, &inlet->settings->base, false);
 	}
 }
 
@@ -244,6 +299,8 @@ static void inlets_serve(
 {
 	struct ac_inlet *inlet = ac_inlet_table_find(inlets, call->in.id);
 	const uint32_t operation = call->operation;
+	inlet = inlet != NULL && inlet->settings != NULL && inlet->settings->removed_ms == 0 ? inlet
+											     : NULL;
 	for (size_t i = 0; operation == AC_OP_INLETS_REPORT && i < ask->n_reports; i++) {
 		struct ac_inlet *named =
 			ac_inlet_table_find(inlets, rt_bytes_str(ask->reports[i]->name));
@@ -253,7 +310,7 @@ static void inlets_serve(
 		}
 	}
 	if (operation == AC_OP_INLETS_ADD) {
-		inlets_add(inlets, inlet, ask->inlet, call);
+		inlets_add(inlets, ask->inlet, call);
 	} else if (operation == AC_OP_INLETS_REPORT ||
 		   (operation == AC_OP_INLETS_LIST &&
 			   (inlet != NULL || rt_bytes_is(call->in.id, "all")))) {

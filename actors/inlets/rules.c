@@ -400,6 +400,7 @@ rt_err ac_inlet_check(const Troupe__Inlets__Inlet *inlet, struct rt_errinfo *inf
 		: inlet->start[0] != '\0' &&
 				(kind[0] != '\0' ||
 					(strcmp(inlet->start, "now") != 0 &&
+						strcmp(inlet->start, "beginning") != 0 &&
 						!rt_instant_parse(inlet->start, &start_ms)))
 			? "--start is for a topic, and takes beginning, end, or a time such as "
 			  "2026-11-29T12:00:00Z"

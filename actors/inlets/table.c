@@ -171,6 +171,9 @@ void ac_inlet_table_change(struct ac_inlets *inlets, const struct ac_call *call,
 				sizeof(*parked));
 	} else if (is_settings) {
 		inlet_table_clear(inlet);
+	} else if (value->descriptor == &troupe__inlets__position__descriptor) {
+		troupe__inlets__position__free_unpacked(inlet->position, NULL);
+		inlet->position = NULL;
 	}
 	row.due_ms = removes ? 0 : row.due_ms;
 	uint8_t *packed = RT_MUST(malloc(ps_timer_size(&row)));

@@ -46,6 +46,7 @@ struct ac_plan_entity {
 	uint64_t first_ms; /* time of its first event since its last carry command, or 0 */
 	/* time of the entity's last event that is not from a carry command, or 0 */
 	uint64_t last_ms;
+	bool may_be_repeated; /* The sender of an inlet's message may still retry it. */
 	/* malloc'd: hashed ids of the people whose personal data it last held (owners.h) */
 	struct rt_bytes owners;
 	bool is_awaited; /* an unfinished saga needs records that were due for removal */

@@ -51,7 +51,7 @@ static bool retention_is_older(const struct ac_plan *plan, uint64_t time_ms, uin
 
 static bool retention_is_idle(const struct ac_plan *plan, const struct ac_plan_entity *entity)
 {
-	return entity->ends == 0 &&
+	return entity->ends == 0 && !entity->may_be_repeated &&
 	       retention_is_older(plan, entity->last_ms, entity->rule->idle_ms);
 }
 

@@ -6,6 +6,7 @@
 
 #include "actors/call/call.h"
 #include "actors/call/copy_command.h"
+#include "actors/call/inlet_calls.h"
 #include "actors/call/owners.h"
 #include "actors/call/sweep_calls.h"
 #include "actors/catalog/features.h"
@@ -109,11 +110,14 @@ static uint64_t survey_cut_at(const struct ac_plan *plan, const struct ac_plan_e
 	if (offset != plan->upto) {
 		return 0; /* The record is too recent. */
 	}
+	if (plan->request->retracted && !rt_bytes_is(record->by, AC_RETRACT_BY)) {
+		return 0;
+	}
 	if (record->boundary == PS_BOUNDARY_ENDS) {
 		return offset + survey_frees_id(plan, offset, record);
 	}
 	const bool expires = record->boundary == PS_BOUNDARY_BEGINS && entity->seq != 0 &&
-			     entity->rule->keep_ms != 0 &&
+			     !entity->may_be_repeated && entity->rule->keep_ms != 0 &&
 			     entity->last_ms <= survey_ago_ms(plan, entity->rule->keep_ms);
 	return expires ? offset : 0;
 }
@@ -228,6 +232,10 @@ static rt_err survey_note_events(
 							   : entity->last_ms;
 	} else {
 		entity->last_ms = ac_copy_written_ms(record);
+		entity->may_be_repeated |=
+			ps_id_is_lasting(record->command_id) &&
+			record->time_ms >
+				survey_ago_ms(plan, AC_INLET_RETRY_DAYS * (uint64_t)AC_DAY_MS);
 		entity->first_ms = entity->first_ms != 0 ? entity->first_ms : entity->last_ms;
 		if (rule != NULL && rule->keep_ms != 0 &&
 			entity->last_ms <= survey_ago_ms(plan, rule->keep_ms)) {

@@ -120,7 +120,8 @@ const struct tr_command tr_commands[] = {
 		TR_FLAG_CLIENT | TR_FLAG_MESSAGES | TR_FLAG_JSON, tr_inlet},
 	{"inlet skip", "NAME", "go on without the messages that the topic has lost", "",
 		"troupe inlet skip orders\n", 1, 1, TR_FLAG_CLIENT | TR_FLAG_JSON, tr_inlet},
-	{"inlet remove", "NAME", "stop an inlet and forget its position", "",
+	{"inlet remove", "NAME", "remove an inlet",
+		"If it is added again without --start, it goes on from its position.\n",
 		"troupe inlet remove orders\n", 1, 1, TR_FLAG_CLIENT | TR_FLAG_JSON, tr_inlet},
 	{"init", "python|typescript", "write a small project with tests",
 		"Writes into the current directory. It overwrites no file, and only adds to an\n"

@@ -257,9 +257,9 @@ enum tr_exit tr_inlet_add(const struct tr_options *options)
 	inlet.from = cmd_text_field(options->from);
 	inlet.mapper = cmd_text_field(options->outlet.mapper);
 	inlet.outcomes = cmd_text_field(options->outlet.outcomes);
-	inlet.start = cmd_text_field(tr_is_beginning(start) ? ""
-				     : tr_is_end(start)     ? "now"
-							    : start);
+	inlet.start = cmd_text_field(start[0] != '\0' && tr_is_beginning(start) ? "beginning"
+				     : tr_is_end(start)                         ? "now"
+										: start);
 	tr_outlet_split(&options->outlet.types, &inlet.types, &inlet.n_types);
 	ask.inlet = &inlet;
 	if (code == TR_DONE && ac_inlet_check(&inlet, &info) != RT_OK) {

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "actors/call/inlet_calls.h"
 #include "actors/catalog/features.h"
 #include "actors/system/run_rows.h"
 #include "persistence/record.h"
@@ -17,6 +18,7 @@
 #include "sharding/cluster/version.h"
 #include "sharding/recover/catalog_rows.h"
 #include "sharding/recover/recover_access.h"
+#include "sharding/recover/recover_inlets.h"
 #include "sharding/recover/recover_positions.h"
 #include "sharding/recover/recover_settings.h"
 #include "sharding/recover/recover_tables.h"
@@ -298,6 +300,12 @@ static rt_err keep_positions(struct recovery *recovery, struct rt_errinfo *info)
 		}
 		recovery->runs.record_count += held->count;
 	}
+	struct rt_byte_list *inlets = &recovery->runs.rows[AC_INLETS_SHARD];
+	const uint32_t before = inlets->count;
+	RT_TRY(positions->replicated
+			? sh_inlets_recover(recovery->store, recovery->last, inlets, info)
+			: RT_OK);
+	recovery->runs.record_count += inlets->count - before;
 	RT_TRY(sh_settings_find(recovery->store, &recovery->settings, info));
 	struct sh_meta_log *kept = &recovery->kept;
 	kept->term = recovery->groups[shards].term;

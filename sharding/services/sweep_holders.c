@@ -166,10 +166,11 @@ static const char *sweep_position_in(
 static bool sweep_passes_over(
 	const struct sh_sweep_job *job, const Troupe__Sweeps__Process *process, const char *state)
 {
+	const bool hurries = job->start.now && !job->start.retracted;
 	if (process->database[0] != '\0') {
-		return job->start.now || strcmp(state, "running") != 0;
+		return hurries || strcmp(state, "running") != 0;
 	}
-	return job->start.now && process->subscription != 0 && strcmp(state, "no worker") == 0;
+	return hurries && process->subscription != 0 && strcmp(state, "no worker") == 0;
 }
 
 /* Updates the consumers' positions from the response to a List call. If the shard that stores a

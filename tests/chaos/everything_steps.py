@@ -14,6 +14,7 @@ from cluster import SHARDS
 from s3_server import S3
 from troupe import NotFound, Refused
 from troupe_client import fields
+from webhook_sender import deliver
 
 STEPS = {}  # each name, with how often it is drawn, and how many numbers it takes
 
@@ -27,6 +28,7 @@ def step(weight):
 
 class Steps(World):
     follower = standby = None  # the continuous backup of the current history, and its standby
+    webhooks = 0
 
     def choose(self, type, number):
         ids = [id for id in self.live(type) if id != BANK]
@@ -71,6 +73,20 @@ class Steps(World):
     def transfer(self, payer, payee):
         id = self.choose("account", payer)
         self.command(id, "Transfer", to=self.payee(id, payee), amount=11)
+
+    @step(3)
+    def webhook(self, number):
+        """Sends a new message after all earlier ones, of which a restore may have lost the last."""
+        rule = {"entity": "calculator/sum", "command": "{value.do}", "data": "{value.with}"}
+        self.call("inlet", "add", "pay", "--from", "webhook:standard", "--map", json.dumps(rule))
+        self.webhooks += 1
+        for n in range(self.webhooks + 1):
+            value = {"do": "Update" if n else "Create", "with": {"value": n, **({"operation": "ADD"} if n else {})}}
+            node = self.nodes[(number + n) % len(self.nodes)]
+            self.wait("the webhook was accepted",
+                      lambda: deliver(node, "pay", f"m{n}", value, now=self.now_ms() / 1000) == "accepted")
+        self.assertEqual(self.call("query", "calculator/sum", "Value").answer["seq"], self.webhooks + 1,
+                         "a webhook was lost or doubled")
 
     @step(5)
     def note(self, number):

@@ -16,11 +16,13 @@ import everything_app as app  # noqa: E402
 import unpacked  # noqa: E402
 from cli import DONE, run_troupe  # noqa: E402
 from cluster import ClusterTest  # noqa: E402
+from effects import save  # noqa: E402
 from everything_app import Name, Wallet  # noqa: E402
 from node import let_the_clock_move, until  # noqa: E402
 from receiver import Receiver  # noqa: E402
 from troupe import Client  # noqa: E402
 from troupe_client import OK, RetryingClient  # noqa: E402
+from webhook_sender import SECRET  # noqa: E402
 
 BANK = "bank"
 MONEY = 1_000_000  # in the wallets, and as much in the built-in accounts. No step adds or takes any.
@@ -61,7 +63,8 @@ class World(ClusterTest):
         self.enterContext(mock.patch.dict(os.environ, self.set_clock(0)))
         self.receiver = self.enterContext(Receiver(lambda request: 200 if request.path != "/mail" or self.takes_mail
                                                    else 400))
-        self.start(node_count, "--effects-allow", self.receiver.destination, "--journal", "1M",
+        inlets = [] if app.IS_OLD else ["--inlet-secrets", save(self.directory + "/secrets", f"pay = {SECRET}\n")]
+        self.start(node_count, "--effects-allow", self.receiver.destination, "--journal", "1M", *inlets,
                    "--snapshot-every", "3", "--memory", "16K")  # Most entities are then loaded from the state cache.
         self.read_file = os.path.join(self.directory, "read.jsonl")
         open(self.read_file, "w").close()

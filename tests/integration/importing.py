@@ -249,10 +249,11 @@ class AsSaved(Importing):
             "no last line end": lambda events: as_csv(events).rstrip(),
             "nulls and a footer": lambda events: as_csv([{**each, "tags": "NULL", "version": "\\N"}
                                                          for each in events]) + "(3 rows)\n",
-            "PostgreSQL's times": lambda events: times(events, "%Y-%m-%d %H:%M:%S.000123+02"),
+            "PostgreSQL's times": lambda events: times(events, "%Y-%m-%d %H:%M:%S.000000+02"),
             "German times": lambda events: times(events, "%d.%m.%Y %H:%M:%S"),
             "twelve hours": lambda events: times(events, "%Y/%m/%d %I:%M:%S %p"),
             "JSON from PowerShell": lambda events: as_json(events).replace("\n", "\r\n").encode("utf-16"),
+            "an array": json.dumps, "an indented array": lambda events: json.dumps(events, indent=1),
             "JSON in gzip": lambda events: gzip.compress(as_json(events).encode()),
             "JSON with text columns": lambda events: as_json(
                 {name: value if isinstance(value, str) else json.dumps(value) for name, value in each.items()}
@@ -277,7 +278,7 @@ class AsSaved(Importing):
                 (text.replace("timeMs", "when"), "line 1: timeMs: is missing"),
                 (text.replace(",{}", ',"{}').rstrip(), "line 2: cell 6"),
                 (as_csv(events, delimiter="\t", quoting=csv.QUOTE_NONE, quotechar=None), "backslashes doubled"),
-                (json.dumps(events, indent=1), "jq -c '.[]'"), (json.dumps(events[0], indent=1), "on one line"),
+                (json.dumps(events[0], indent=1), "on one line"),
                 (b"PK\x03\x04" + bytes(50), "save the sheet as CSV"),
                 (gzip.compress(text.encode())[:-9], "unexpected end of file")]:
             with self.subTest(said):
@@ -307,7 +308,7 @@ class Recipes(Importing):
                 server.sql(tables)
                 rows = subprocess.run(["psql", "-qX", "-v", "ON_ERROR_STOP=1", "-h", server.folder, "-U", "postgres"],
                                       input=recipe("sql", word), capture_output=True, text=True, check=True).stdout
-                self.assertEqual(self.call("import", stdin=rows).err, "")
+                self.assertRegex(self.call("import", stdin=rows).err, r"\A(.*below a millisecond.*\n)?\Z")
 
             run(r"""
                 CREATE TABLE events (stream_id text, position int, event_type text, payload jsonb,

@@ -16,7 +16,7 @@ from cluster import ClusterTest  # noqa: E402
 from effects import save  # noqa: E402
 from node import Node, troupe, until  # noqa: E402
 from programs import start_worker  # noqa: E402
-from safe import SafeNode  # noqa: E402
+from safe import SafeNode, wire  # noqa: E402
 from scrape import scrape  # noqa: E402
 from webhook_sender import SECRET, deliver, post, signed  # noqa: E402
 
@@ -43,7 +43,7 @@ class Calls:
         lines = "".join(f"{name} = {SECRET}\n" for name in ("pay", *KINDS))
         return ["--inlet-secrets", save(self.directory + "/secrets", lines)]
 
-    def add(self, rules=DEPOSIT, name="pay", kind="standard", code=DONE):
+    def add_inlet(self, rules=DEPOSIT, name="pay", kind="standard", code=DONE):
         return self.call("inlet", "add", name, "--from", "webhook:" + kind, "--map", json.dumps(rules), code=code)
 
     def open(self, *ids):
@@ -79,7 +79,7 @@ class OneNode(Calls, unittest.TestCase):
 
     def test_each_kind_of_signature_is_checked_and_a_repeat_counts_once(self):
         for n, kind in enumerate(KINDS, 1):
-            self.add(name=kind, kind=kind)
+            self.add_inlet(name=kind, kind=kind)
             value = {"id": "m1", "to": "a", "n": n}
             body = json.dumps(value).encode()
             self.assertEqual([post(self.node, kind, body, {}), post(self.node, kind, body, signed(kind, "m1", b"{}")),
@@ -93,10 +93,10 @@ class OneNode(Calls, unittest.TestCase):
         self.assertEqual(self.amounts(), [1, 2, 3])
         self.assertEqual([deliver(self.node, "none", "m", {}), deliver(self.node, "standard", "m", "x" * 250_000)],
                          [404, 413])
-        until(self, lambda: scrape(self.node).one("troupe_inlet_rejected_total", inlet="github") == 3)
+        until(self, lambda: scrape(self.node).all("troupe_inlet_rejected_total", inlet="github") == [3])
 
     def test_the_first_rule_that_fits_decides_and_text_stays_text(self):
-        self.add([{"when": {"headers.x-kind": "ping"}, "ignore": True},
+        self.add_inlet([{"when": {"headers.x-kind": "ping"}, "ignore": True},
                   {"when": {"value.kind": 1}, **DEPOSIT, "metadata": {"from": "{{{id}}} {value.ref}"}}])
         text = '", "amount": 9, {id} \\ é'
         self.assertEqual([deliver(self.node, "pay", "m1", b"no JSON", headers={"X-Kind": "ping"}), self.pay("m2", 1),
@@ -106,19 +106,19 @@ class OneNode(Calls, unittest.TestCase):
                          ([2**53 + 1], text, {"from": "{m3} " + text}, "inlet:pay"))
 
     def test_a_refusal_is_final_and_changed_rules_double_nothing(self):
-        self.add()
+        self.add_inlet()
         self.assertEqual([self.pay("m1", 1, "c"), self.pay("m2", 2)], ["refused", "accepted"])
         self.open("c")
         self.call("sweep", "--now")
         self.node.kill9()
         self.node.start()
-        self.add({**DEPOSIT, "entity": "account/b"})
+        self.add_inlet({**DEPOSIT, "entity": "account/b"})
         self.assertEqual([self.pay("m1", 1, "c"), self.pay("m2", 2), self.pay("m3", 3)],
                          ["refused", "accepted", "accepted"])
         self.assertEqual([self.amounts(id) for id in "abc"], [[2], [3], []])
 
     def test_what_cannot_be_read_is_parked_until_it_is_redriven_or_dropped(self):
-        self.add()
+        self.add_inlet()
         for id, value in [("m1", b"\xff"), *[("m2", {"to": "a", "sum": 5})] * 2, ("m3", {"to": "a", "n": "x"})]:
             self.assertEqual(deliver(self.node, "pay", id, value), "parked")
         self.node.kill9()
@@ -128,16 +128,16 @@ class OneNode(Calls, unittest.TestCase):
         self.assertIn("value.n", parked["m2"]["error"])
         self.assertIn("amount", parked["m3"]["error"])
         self.assertNotIn("signature", str(parked))
-        until(self, lambda: scrape(self.node).one("troupe_inlet_parked_messages", inlet="pay") == 3)
+        until(self, lambda: scrape(self.node).all("troupe_inlet_parked_messages", inlet="pay") == [3])
         until(self, lambda: "inlet_stuck" in run_troupe("status", "--json", url=self.node.url).out)
-        self.add({**DEPOSIT, "data": {"amount": "{value.sum}"}})
+        self.add_inlet({**DEPOSIT, "data": {"amount": "{value.sum}"}})
         self.call("inlet", "redrive", "pay", "--all", code=REFUSED)
         self.assertEqual(deliver(self.node, "pay", "m2", {"to": "a", "sum": 5}), "accepted")
         self.call("inlet", "drop", "pay", "m1")
         self.assertEqual((list(self.parked()), self.amounts()), (["m3"], [5]))
 
     def test_a_pause_and_a_restore(self):
-        self.add()
+        self.add_inlet()
         self.pay("m1", 1)
         self.call("backup", self.directory + "/backup", "--no-throttle")
         self.pay("m2", 2)
@@ -155,10 +155,10 @@ class OneNode(Calls, unittest.TestCase):
         self.node.terminate()
         self.node = self.enterContext(Node(args=["--shards", "1", *self.secrets()]))
         self.open("a")
-        self.add()
+        self.add_inlet()
         self.assertEqual([self.pay("m1", 1), self.pay("m2", 2, "c")], ["accepted", "refused"])
         self.open("c")
-        ordinary = "send", "account/a", "Deposit", '{"amount": 7}', "--id", "ordinary"
+        ordinary = "send", "account/a", "Deposit", '{"amount": 7}', "--command-id", "ordinary"
         while self.call(*ordinary).answer["seq"] == 3:
             self.call("bench", "--entities", "1000", "--seconds", "2")
         self.call("sweep", "--now")
@@ -166,6 +166,25 @@ class OneNode(Calls, unittest.TestCase):
         self.wait_served()
         self.assertEqual([self.pay("m1", 1), self.pay("m2", 2, "c")], ["accepted", "refused"])
         self.assertEqual([self.amounts(), self.amounts("c")], [[1, 7, 7], []])
+
+    def test_a_retention_rule_waits_for_the_retries(self):
+        self.add_inlet({"entity": "account/{id}", "command": "Open"})
+        self.pay("c", 0)
+        self.open("d")
+        self.call("keep", "account", "--idle", "1s")
+        until(self, lambda: self.call("sweep", "--now") and '"d"' not in self.call("entities", "account").out)
+        self.assertEqual([one["id"] for one in self.call("entities", "account").lines], ["c"])
+
+    def test_removed_inlets_give_way_to_new_ones(self):
+        inlet = {"from": "webhook:github", "map": json.dumps(DEPOSIT)}
+        with wire.RetryingClient(self.node.url) as client:
+            codes = [client.command("$inlets", f"i{n}", "Add", {"inlet": inlet}).code for n in range(33)]
+        self.assertEqual(codes, [wire.OK] * 32 + [wire.TOO_LARGE])
+        self.call("inlet", "remove", "i0")
+        self.add_inlet()
+        self.node.restart()
+        self.assertEqual({one["name"] for one in self.call("inlet", "list").lines},
+                         {"pay", *(f"i{n}" for n in range(1, 32))})
 
     def check_mapper(self, suffix):
         worker = start_worker(self, self.node.url, suffix, MAPPERS[suffix].replace("FIELD", "to"))
@@ -191,10 +210,10 @@ class OneNode(Calls, unittest.TestCase):
         for change, error in [({"entity": "acount/{key}"}, "acount"), ({"command": "Depost"}, "Depost"),
                               ({"entity": "{value.entity}"}, "entity"), ({"entity": "account/{val}"}, '"val"'),
                               ({"comand": "Open"}, "comand"), ({"command": "$Delete"}, "command")]:
-            self.assertIn(error, self.add({**DEPOSIT, **change}, code=USAGE).err)
-        self.assertIn("webhook:standard", self.add(kind="slack", code=USAGE).err)
-        self.assertIn('no line "other = SECRET"', self.add(name="other", code=UNAVAILABLE).err)
-        self.add({**DEPOSIT, "command": "{value.do}"})
+            self.assertIn(error, self.add_inlet({**DEPOSIT, **change}, code=USAGE).err)
+        self.assertIn("webhook:standard", self.add_inlet(kind="slack", code=USAGE).err)
+        self.assertIn('no line "other = SECRET"', self.add_inlet(name="other", code=UNAVAILABLE).err)
+        self.add_inlet({**DEPOSIT, "command": "{value.do}"})
         self.assertEqual(self.pay("m1", 1, do="$Delete"), "parked")
 
     def test_a_sender_needs_no_token_and_an_operator_the_inlets_permission(self):
@@ -210,13 +229,15 @@ class OneNode(Calls, unittest.TestCase):
                                '{"entity": "account/{id}", "command": "Open"}'), [0, 4, 4, 4])
         self.assertEqual(deliver(node, "pay", "m1", {}), "accepted")
         self.assertEqual([codes(verb, "pay") for verb in ("parked", "pause")], [[0, 0, 4, 4]] * 2)
+        self.assertEqual([b"{id}" in subprocess.check_output([troupe(), "inlet", "list"], env=node.environment(token))
+                          for token in (tokens[0], tokens[3])], [True, False])
 
 
 class InACluster(Calls, ClusterTest):
     def test_every_node_takes_messages_and_knows_those_of_a_dead_one(self):
         self.start(3, *self.secrets())
         self.open("a")
-        self.add()
+        self.add_inlet()
 
         def send_all(nodes, count):
             for n in range(1, count + 1):
@@ -227,9 +248,26 @@ class InACluster(Calls, ClusterTest):
         self.assertEqual(deliver(self.nodes[0], "pay", "odd", {"to": "a"}), "parked")
         self.nodes[0].kill9()
         send_all(self.nodes[1:], 12)
-        self.add({**DEPOSIT, "data": {"amount": 13}})
+        self.add_inlet({**DEPOSIT, "data": {"amount": 13}})
         self.call("inlet", "redrive", "pay", "odd", "--timeout", "50")
         self.assertEqual(self.amounts(), list(range(1, 14)))
+
+    def test_a_recovery_takes_the_position_back_to_before_a_lost_command(self):
+        self.start(3)
+        with wire.RetryingClient(self.url) as client:
+            inlet = {"from": "kafka://nowhere.test:1/t", "map": json.dumps(DEPOSIT)}
+            client.command("$inlets", "pay", "Add", {"inlet": inlet})
+            created = self.call("inlet", "status", "pay").answer["inlet"]["createdMs"]
+            for next, cause in (5, "1:1"), (9, "1:1000000"):
+                ask = {"createdMs": created, "position": {"partitions": [{"next": next}]}}
+                saved, = client.send_batch([wire.command("$inlets", "pay", "Save", ask, depends_on=cause)])
+                self.assertEqual(saved.code, wire.OK, saved.error)
+        until(self, lambda: run_troupe("cluster", "check", url=self.url).code == DONE)
+        for node in self.nodes:
+            node.kill9()
+        self.assertEqual(run_troupe("cluster", "recover", self.nodes[0].data).code, DONE)
+        self.nodes[0].start()
+        self.assertEqual(self.call("inlet", "status", "pay").answer["position"]["partitions"][0]["next"], 5)
 
 
 if __name__ == "__main__":

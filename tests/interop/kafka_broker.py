@@ -62,9 +62,12 @@ def certificate(directory: Path, name: str, alternative_name: str = "IP:127.0.0.
 
 
 class Broker:
-    """One KRaft node that is both broker and controller. `settings` are added to its configuration."""
+    """One KRaft node that is both broker and controller. `settings` are added to its configuration.
 
-    def __init__(self, settings: dict[str, object] | None = None, quick: bool = True, parent: str | None = None):
+    With `controller` it is only a broker, in the cluster of that node."""
+
+    def __init__(self, settings: dict[str, object] | None = None, quick: bool = True, parent: str | None = None,
+                 controller: "Broker | None" = None):
         install()
         self.quick = quick
         self.directory = Path(tempfile.mkdtemp(prefix="troupe-test-", dir=parent))
@@ -80,6 +83,10 @@ class Broker:
             (self.directory / "keystore.pem").write_text(key.read_text() + self.ca.read_text())
             self.client_certificate, self.client_key = certificate(self.directory, "outlet")
             self.config = self.directory / "server.properties"
+            if controller:
+                own = f"PLAIN://{self.address()}"
+                settings = {"process.roles": "broker", "listeners": own, "advertised.listeners": own,
+                            "controller.quorum.voters": "1@" + controller.address("CONTROLLER"), **(settings or {})}
             self.config.write_text("".join(f"{k}={v}\n" for k, v in {**self._settings(), **(settings or {})}.items()))
             scram = [f"--add-scram=SCRAM-SHA-512=[name={user},password={PASSWORD}]" for user in USERS]
             subprocess.run(java("kafka.tools.StorageTool", "format", "-t", "dHJvdXBlLWludGVyb3AtMQ", "-c",

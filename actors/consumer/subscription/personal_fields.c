@@ -21,7 +21,13 @@ bool ac_personal_fields_are_known(const struct ac_registry *registry, const stru
 		   (type != NULL && ac_type_declaration(type) == NULL);
 	for (const struct ac_release *release = ac_release_newest(registry, event->type);
 		!are && release != NULL; release = release->older) {
-		are = ac_schema_fits(release->type, &message, &why);
+		struct rt_errinfo info;
+		int index;
+		/* The JSON of a protobuf event has only the fields that this node knows. */
+		are = ac_type_declaration(release->type)->protobuf
+			      ? ac_type_reads(release->type, event->manifest, event->version,
+					&index, &info) == RT_OK
+			      : ac_schema_fits(release->type, &message, &why);
 	}
 	return are;
 }

@@ -4,6 +4,7 @@
 #include <inttypes.h>
 
 #include "actors/call/call.h"
+#include "actors/call/copy_command.h"
 #include "actors/call/owners.h"
 #include "actors/call/sweep_calls.h"
 #include "actors/system/consumer_table.h"
@@ -127,6 +128,7 @@ static bool erasures_visit(void *arg, uint64_t offset, struct rt_bytes bytes)
 			     (!scan->undoes || offset <= scan->least) &&
 			     ps_patches_add(&erasures->patches[scan->shard], bytes);
 	const bool deletes = record.boundary == PS_BOUNDARY_ENDS && offset > scan->least &&
+			     !rt_bytes_is(record.by, AC_RETRACT_BY) &&
 			     !rt_bytes_is(record.by, AC_RETENTION_BY);
 	if (patches || deletes) {
 		struct erasures_entity *entity = ps_pid_table_put(&erasures->entities, record.pid);

@@ -233,7 +233,7 @@ static bool import_passes_over(struct import_run *run, const struct tr_transfer_
 			       options->import.in_time_order ||
 			       tr_types_has_workers(run->types, event->type));
 	}
-	if (!is_deleted && !(options->dry_run && tr_replacement_has(&run->replacement, event))) {
+	if (!is_deleted && !tr_replacement_has(&run->replacement, event)) {
 		return false;
 	}
 	const uint64_t entity = rt_hash_mix(rt_hash(event->type.data, event->type.size)) +
@@ -264,7 +264,9 @@ static enum tr_exit import_pass(struct import_run *run, const struct tr_transfer
 				(double)done / (double)run->events);
 		}
 		err = tr_history_next(run->history, &event, &run->info);
-		if (err == RT_OK && pass != NULL && !import_passes_over(run, pass, &event)) {
+		if (err == RT_OK && pass == NULL) {
+			tr_replacement_count(&run->replacement, &event);
+		} else if (err == RT_OK && !import_passes_over(run, pass, &event)) {
 			code = tr_transfer_add(transfer, &event);
 		}
 	}
@@ -365,17 +367,27 @@ static void import_print(const struct import_run *run, const struct tr_transfer_
 	(void)tr_print_line(&line);
 }
 
+static enum tr_exit import_replace(struct import_run *run)
+{
+	const struct tr_options *options = run->options;
+	run->replacement = (struct tr_replacement){
+		.options = options, .client = run->client, .report = &run->report};
+	enum tr_exit code = import_transfer(run, TR_TRANSFER_COMPARES, &run->replacement);
+	code = code == TR_DONE ? import_pass(run, NULL) : code;
+	code = code == TR_DONE ? tr_replacement_plan(&run->replacement) : code;
+	/* One refused entity stops such an import, which must not have removed the others then. */
+	if (code == TR_DONE && options->import.in_time_order && !options->dry_run) {
+		code = import_transfer(run, TR_TRANSFER_COMPARES, NULL);
+		code = code == TR_DONE ? import_end_phase(run) : code;
+	}
+	run->counts.written = 0;
+	return code == TR_DONE ? tr_replacement_run(&run->replacement) : code;
+}
+
 static enum tr_exit import_write_all(struct import_run *run)
 {
 	const struct tr_options *options = run->options;
-	enum tr_exit code = TR_DONE;
-	if (options->import.replace) {
-		run->replacement = (struct tr_replacement){
-			.options = options, .client = run->client, .report = &run->report};
-		code = import_transfer(run, TR_TRANSFER_COMPARES, &run->replacement);
-		run->counts.written = 0;
-		code = code == TR_DONE ? tr_replacement_run(&run->replacement) : code;
-	}
+	enum tr_exit code = options->import.replace ? import_replace(run) : TR_DONE;
 	if (code == TR_DONE && options->import.in_time_order && !options->dry_run) {
 		code = import_write_in_time_order(run);
 	} else if (code == TR_DONE) {
@@ -391,7 +403,7 @@ static enum tr_exit import_write_all(struct import_run *run)
 	tr_diagnostics_clear_progress(&run->report);
 	if (code == TR_DONE) {
 		import_print(run, &run->counts);
-	} else if (!run->options->dry_run) {
+	} else if (!run->options->dry_run && (code != TR_USAGE || run->counts.written > 0)) {
 		tr_terminal_error("stopped after %s events; run the same import again to go on",
 			tr_format_integer(run->counts.written).text);
 	}

@@ -6,6 +6,20 @@
 #include "proto/json_value.h"
 #include "runtime/base/text.h"
 
+/* Entries apply in turn. Returns true if a later one would take what this one has renamed. */
+static bool renames_is_chained(json_t *entries, const char *old, const char *name)
+{
+	const char *dot = strrchr(old, '.');
+	const size_t size = dot != NULL ? (size_t)(dot + 1 - old) : 0;
+	bool is = false;
+	for (void *later = json_object_key_to_iter(old);
+		(later = json_object_iter_next(entries, later)) != NULL;) {
+		const char *path = json_object_iter_key(later);
+		is |= strncmp(path, old, size) == 0 && strcmp(path + size, name) == 0;
+	}
+	return is;
+}
+
 static rt_err renames_check(
 	const char *section, json_t *entries, bool may_drop, struct rt_errinfo *info)
 {
@@ -20,6 +34,12 @@ static rt_err renames_check(
 		if (json_string_length(name) == 0 && !(may_drop && json_is_null(name))) {
 			return rt_errinfo_set(info, RT_E_INVAL, "%s: %s: expected the new name%s",
 				section, old, may_drop ? ", or null to drop it" : "");
+		}
+		if (may_drop && json_is_string(name) &&
+			renames_is_chained(entries, old, json_string_value(name))) {
+			return rt_errinfo_set(info, RT_E_INVAL,
+				"%s: entries apply in turn, so put that of %s before that of %s",
+				section, json_string_value(name), old);
 		}
 	}
 	return RT_OK;

@@ -22,7 +22,7 @@ enum replace_stage {
 struct replace_entity {
 	struct rt_bytes key; /* the type and the id, each NUL-terminated */
 	enum replace_stage stage;
-	uint64_t line, seq;
+	uint64_t line, seq, given_seq; /* the last events in the cluster and in the input */
 };
 
 struct replace_round {
@@ -46,12 +46,24 @@ void tr_replacement_offer(struct tr_replacement *all, const struct pr_event *eve
 	entity->line = event->offset;
 }
 
+void tr_replacement_count(struct tr_replacement *all, const struct pr_event *event)
+{
+	uint8_t key[PS_PID_MAX + 2];
+	struct replace_entity *entity =
+		all->entities.count > 0 ? ps_pid_table_find(&all->entities, replace_key(event, key))
+					: NULL;
+	if (entity != NULL) {
+		entity->given_seq = event->seq;
+	}
+}
+
 bool tr_replacement_has(const struct tr_replacement *all, const struct pr_event *event)
 {
 	uint8_t key[PS_PID_MAX + 2];
 	const struct replace_entity *entity =
 		all->count > 0 ? ps_pid_table_find(&all->entities, replace_key(event, key)) : NULL;
-	return entity != NULL && entity->stage != REPLACE_KEPT;
+	return entity != NULL &&
+	       (entity->stage == REPLACE_ALLOWED || entity->stage == REPLACE_RETRACTED);
 }
 
 static void replace_hear(void *arg, uint32_t index, const struct troupe_answer *answer)
@@ -68,6 +80,12 @@ static void replace_hear(void *arg, uint32_t index, const struct troupe_answer *
 					? REPLACE_ALLOWED
 					: REPLACE_FREE;
 		entity->seq = answer->seq;
+		if (entity->stage == REPLACE_ALLOWED && entity->seq > entity->given_seq) {
+			tr_diagnostics_notice(round->all->report, entity->line,
+				"%s/%s has %s events, and is replaced by only %s", type, id,
+				tr_format_integer(entity->seq).text,
+				tr_format_integer(entity->given_seq).text);
+		}
 	} else if (answer->code == TROUPE_REFUSED || answer->code == TROUPE_CONFLICT ||
 		   answer->code == TROUPE_NOT_FOUND || answer->code == TROUPE_QUARANTINED) {
 		entity->stage = REPLACE_KEPT;
@@ -159,12 +177,16 @@ static enum tr_exit replace_announce(const struct tr_replacement *all)
 	return code;
 }
 
+enum tr_exit tr_replacement_plan(struct tr_replacement *all)
+{
+	all->count = all->entities.count;
+	return replace_step(all, REPLACE_OFFERED, &(uint64_t){0});
+}
+
 enum tr_exit tr_replacement_run(struct tr_replacement *all)
 {
 	uint64_t left = 0;
-	all->count = all->entities.count;
-	enum tr_exit code = replace_step(all, REPLACE_OFFERED, &left);
-	code = code == TR_DONE ? replace_announce(all) : code;
+	enum tr_exit code = replace_announce(all);
 	if (code != TR_DONE || all->options->dry_run) {
 		return code;
 	}

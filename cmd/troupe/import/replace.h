@@ -25,8 +25,13 @@ struct tr_replacement {
 
 /* Notes that the cluster has another history for the event's entity. */
 void tr_replacement_offer(struct tr_replacement *all, const struct pr_event *event);
-/* Finds the offered entities that may be replaced and, except in a dry run, removes them. */
+/* Counts an event of the input, after all offers. */
+void tr_replacement_count(struct tr_replacement *all, const struct pr_event *event);
+/* Finds the offered entities that may be replaced. */
+enum tr_exit tr_replacement_plan(struct tr_replacement *all);
+/* Removes them, except in a dry run. */
 enum tr_exit tr_replacement_run(struct tr_replacement *all);
+/* Returns true if the event's entity is yet to be removed. */
 bool tr_replacement_has(const struct tr_replacement *all, const struct pr_event *event);
 
 #endif

@@ -271,7 +271,9 @@ static bool transfer_take_trial(struct tr_transfer *transfer, struct transfer_pi
 		const char *named = strstr(answer->error, "event ");
 		const uint64_t seq =
 			named != NULL ? strtoull(named + strlen("event "), NULL, 10) : 0;
-		tr_diagnostics_problem(transfer->is.report,
+		/* The writing pass refuses an entity whose stored events are at fault. */
+		(seq > 0 && seq < piece->first_seq ? tr_diagnostics_notice
+						   : tr_diagnostics_problem)(transfer->is.report,
 			seq >= piece->next_seq ? transfer_event_at(piece, seq).offset : 0,
 			"%s/%s: %s%s", piece->type, piece->id, answer->error,
 			strstr(answer->error, "with its zone") != NULL

@@ -129,6 +129,7 @@ enum tr_exit tr_sweeping_await(struct sweeping *sweeping, const Troupe__Sweeps__
 	enum tr_exit code =
 		start->dry_run ? TR_DONE : tr_replicas_await(sweeping->options, sweeping->sweeps);
 	if (rewrites && sweeping->code != TR_UNAVAILABLE) {
+		tr_consumers_name_inlets(sweeping->options);
 		sweeping_check_found(sweeping, start);
 	}
 	sweeping->left[LEFT_NODES] = sweeping->left[LEFT_NODES] || code != TR_DONE;

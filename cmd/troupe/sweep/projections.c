@@ -283,7 +283,7 @@ void tr_consumers_drop_read_ahead(const struct tr_options *options)
 	json_decref(tr_client_try(options, &call));
 }
 
-static void consumers_name_inlets(const struct tr_options *options)
+void tr_consumers_name_inlets(const struct tr_options *options)
 {
 	const struct troupe_call call =
 		tr_json_call(TROUPE_QUERY, AC_INLETS_TYPE, "all", "List", rt_bytes_str("{}"));
@@ -316,6 +316,5 @@ bool tr_consumers_reread(const struct tr_options *options)
 				  : TR_FAIL(false, "the consumers could not be listed");
 	consumers_name_unreached(json_object_get(listing, "consumers"));
 	json_decref(listing);
-	consumers_name_inlets(options);
 	return have;
 }

@@ -458,7 +458,7 @@ enum tr_exit tr_sweep_quietly(const struct tr_options *options, struct troupe_cl
 	Troupe__Sweeps__Start start = TROUPE__SWEEPS__START__INIT;
 	struct sweeping *sweeping = sweeping_new(options, client);
 	start.id = sweeping_new_id();
-	start.now = true;
+	start.now = start.retracted = true;
 	const enum tr_exit code = sweeping_plan(sweeping, start);
 	sweeping_free(sweeping);
 	return code;

@@ -93,5 +93,7 @@ bool tr_consumers_reread(const struct tr_options *options);
 /* Like tr_consumers_reread, makes the cluster drop the events that it has read ahead, but does not
  * wait: a sweep has already waited for the consumers that have a delivery in flight. */
 void tr_consumers_drop_read_ahead(const struct tr_options *options);
+/* Names the inlets with parked messages, which no erasure changes. */
+void tr_consumers_name_inlets(const struct tr_options *options);
 
 #endif

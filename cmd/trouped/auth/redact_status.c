@@ -13,6 +13,7 @@
 #include "cmd/text.h"
 #include "cmd/trouped/auth/auth_core.h"
 #include "proto/consumers.pb-c.h"
+#include "proto/inlets.pb-c.h"
 #include "proto/status_fields.h"
 #include "proto/validate.h"
 #include "runtime/base/assert.h"
@@ -266,9 +267,9 @@ static void redact_json(
 /* Blanks each string field of a consumer, unless its name is in plain_keys, the list of fields that
  * every caller may see. The nested messages about the consumer's workers (`owners`) need no
  * blanking, since all their string fields are in that list. */
-static void redact_consumer(Troupe__Consumers__Consumer *consumer)
+static void redact_consumer(ProtobufCMessage *consumer)
 {
-	const ProtobufCMessageDescriptor *type = consumer->base.descriptor;
+	const ProtobufCMessageDescriptor *type = consumer->descriptor;
 	for (const ProtobufCFieldDescriptor *field = type->fields;
 		field < type->fields + type->n_fields; field++) {
 		if (field->type != PROTOBUF_C_TYPE_STRING ||
@@ -302,11 +303,31 @@ static void redact_listing(const struct td_principal *principal, struct ac_call 
 	for (size_t i = 0; i < listing->n_consumers; i++) {
 		Troupe__Consumers__Consumer *consumer = listing->consumers[i];
 		if (!redact_may_see_consumer(principal, consumer->kind, consumer->name)) {
-			redact_consumer(consumer);
+			redact_consumer(&consumer->base);
 		}
 	}
 	ac_call_reply(call, &listing->base);
 	troupe__consumers__listing__free_unpacked(listing, NULL);
+}
+
+static void redact_inlets(const struct td_principal *principal, struct ac_call *call)
+{
+	Troupe__Inlets__Listing *listing = pr_validate_unpack_large(
+		&troupe__inlets__listing__descriptor, NULL, call->out.payload);
+	if (listing == NULL) {
+		ac_call_fail(call, TROUPE__CODE__CODE_INTERNAL, "cannot decode the list of inlets");
+		call->out.payload = (struct rt_bytes){0};
+		return;
+	}
+	for (size_t i = 0; i < listing->n_inlets; i++) {
+		Troupe__Inlets__Status *one = listing->inlets[i];
+		if (one->inlet != NULL && !redact_may_see(principal, AC_MAY_INLET, one->name)) {
+			redact_consumer(&one->inlet->base);
+			memset(one->error, 0, strlen(one->error));
+		}
+	}
+	ac_call_reply(call, &listing->base);
+	troupe__inlets__listing__free_unpacked(listing, NULL);
 }
 
 /* ---- calls ---- */
@@ -323,7 +344,7 @@ bool td_redact_applies(const struct td_principal *principal, const struct ac_cal
 	const uint8_t operation = call->operation;
 	return !redact_is_admin(principal) &&
 	       (operation == AC_OP_PROJECTION_LIST || operation == AC_OP_PROJECTION_STATUS ||
-		       operation == AC_OP_CATALOG_RELEASES ||
+		       operation == AC_OP_CATALOG_RELEASES || operation == AC_OP_INLETS_LIST ||
 		       (operation == AC_OP_CONSUMERS_LIST &&
 			       !td_principal_has(principal->some, AC_MAY_GATE)));
 }
@@ -336,6 +357,10 @@ void td_redact_answer(const struct td_principal *principal, struct ac_call *call
 	}
 	if (call->operation == AC_OP_CONSUMERS_LIST && !call->in.json) {
 		redact_listing(principal, call);
+		return;
+	}
+	if (call->operation == AC_OP_INLETS_LIST && !call->in.json) {
+		redact_inlets(principal, call);
 		return;
 	}
 	redact_json(principal, call->out.payload, &text);

@@ -255,7 +255,9 @@ static bool find_route(struct td_request *request, const char *method, const cha
 			"there is nothing at this path; try it without the slash at its end");
 	} else if (match->route == NULL) {
 		td_request_fail(request, 404, "there is nothing at this path");
-	} else if ((match->route->route->body != NULL || match->route->builtin != NULL) &&
+	} else if ((match->route->route->body != NULL ||
+			   (match->route->builtin != NULL &&
+				   !match->route->builtin->any_content)) &&
 		   !td_content_type_is_json(request->head.known[TD_HEADER_CONTENT_TYPE])) {
 		td_request_fail(request, 415, "send JSON, with Content-Type: application/json");
 	}

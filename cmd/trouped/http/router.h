@@ -41,6 +41,7 @@ struct td_builtin_route {
 	/* Undeclared query parameters are allowed: the aggregate or view checks them, or they are
 	 * ignored. */
 	bool any_parameters;
+	bool any_content; /* The request body need not be JSON. */
 	/* The request body is a JSON object with the fields of a command. */
 	bool takes_fields;
 	bool takes_parts; /* The request body is a list of commands (api/parts.c). */

@@ -14,6 +14,7 @@
 #define PIN_ENTITIES 1024u
 #define ORDER_BITS   (1u << 19) /* Two keys with the same bit only wait for each other. */
 #define ERROR_BYTES  600u
+#define HEADER_COST  32u  /* keeps the fields of a call below PR_FIELDS_MAX */
 #define PARKS_MAX    512u /* in one call */
 
 void td_inlet_batch_init(struct td_inlet_batch *batch)
@@ -65,7 +66,7 @@ static void inlet_item_end(
 	item->stage = inlet->settings->outcomes[0] != '\0' ? TD_STAGE_TELL : TD_STAGE_DONE;
 }
 
-static void inlet_item_park(
+void td_inlet_item_park(
 	struct td_inlet_batch *batch, struct td_inlet_item *item, struct rt_bytes why)
 {
 	why = rt_text_truncate(why, ERROR_BYTES);
@@ -125,7 +126,7 @@ static bool inlet_item_map(const struct td_inlet *inlet, struct td_inlet_batch *
 				  item->message, &batch->arena, &object, info);
 	err = err == RT_OK ? inlet_item_take_command(inlet, batch, item, object, info) : err;
 	if (err != RT_OK && err != RT_E_AGAIN) {
-		inlet_item_park(batch, item, rt_bytes_str(info->text));
+		td_inlet_item_park(batch, item, rt_bytes_str(info->text));
 	}
 	return err != RT_E_AGAIN;
 }
@@ -203,12 +204,13 @@ static bool inlet_item_take_answer(struct td_inlet *inlet, struct td_inlet_batch
 		inlet->causes[out->shard] = out->offset;
 	}
 	if (item->stage == TD_STAGE_LOOK && !out->repeated &&
+		code != TROUPE__CODE__CODE_QUARANTINED &&
 		(is_decided || is_unfit || code == TROUPE__CODE__CODE_CONFLICT ||
 			code == TROUPE__CODE__CODE_NOT_FOUND)) {
 		item->looked++;
 	} else if (item->stage == TD_STAGE_PIN && code == TROUPE__CODE__CODE_BAD_REQUEST &&
 		   !batch->is_redrive) {
-		inlet_item_park(batch, item,
+		td_inlet_item_park(batch, item,
 			rt_bytes_str(
 				"the mapper has earlier chosen another entity, where the message "
 				"may have taken effect; redrive it only if it has not"));
@@ -218,7 +220,7 @@ static bool inlet_item_take_answer(struct td_inlet *inlet, struct td_inlet_batch
 	} else if (is_decided) {
 		inlet_item_end(inlet, item, code == TROUPE__CODE__CODE_OK ? "accepted" : "refused");
 	} else if (is_unfit) {
-		inlet_item_park(batch, item, out->error);
+		td_inlet_item_park(batch, item, out->error);
 	} else {
 		(void)rt_errinfo_set(info, RT_E_UNAVAILABLE, "%.*s", RT_BYTES_ARG(out->error));
 		return false;
@@ -267,6 +269,12 @@ static rt_err inlet_batch_call(struct td_inlet *inlet, struct td_inlet_batch *ba
 		has_moved |= is_due && !item->is_called;
 	}
 	pr_buffer_clear(&text);
+	/* Commands by the earlier rules may still be under way, but no further ones are sent. */
+	const int64_t left_ms = (int64_t)(inlet->begun_ms + TD_INLET_CALL_MS - rt_clock_now_ms());
+	if (stage == TD_STAGE_LOOK && calls.count > 0 && left_ms > 0 &&
+		!rt_background_sleep(&inlet->thread, left_ms * 1000000)) {
+		return rt_errinfo_set(info, RT_E_UNAVAILABLE, "the inlet is stopping");
+	}
 	td_inlets_call(inlet->inlets, &calls);
 	for (struct td_inlet_item *item = batch->items; item < batch->items + batch->count;
 		item++) {
@@ -296,12 +304,14 @@ static rt_err inlet_batch_park(
 		}
 		Troupe__Inlets__Message *one = pointers[ask.n_parked] = &kept[ask.n_parked];
 		*one = *batch->items[i].message;
-		one->cut = troupe__inlets__message__get_packed_size(one) >
-			   AC_INLET_MESSAGE_BYTES + 4 * ERROR_BYTES;
+		one->cut = one->n_headers * HEADER_COST > AC_INLET_MESSAGE_BYTES ||
+			   troupe__inlets__message__get_packed_size(one) >
+				   AC_INLET_MESSAGE_BYTES + 4 * ERROR_BYTES;
 		if (one->cut) {
 			one->key.len = one->value.len = one->n_headers = 0;
 		}
-		bytes += troupe__inlets__message__get_packed_size(one);
+		bytes += troupe__inlets__message__get_packed_size(one) +
+			 one->n_headers * HEADER_COST;
 		if (ask.n_parked > 0 && bytes > AC_INLET_MESSAGE_BYTES) {
 			break;
 		}
@@ -322,6 +332,7 @@ rt_err td_inlet_batch_step(
 	for (size_t i = 0; i < batch->count; i++) {
 		stage = batch->items[i].stage < stage ? batch->items[i].stage : stage;
 	}
+	RT_TRY(stage == TD_STAGE_SEND ? td_inlet_confirm(inlet, NULL, info) : RT_OK);
 	if (stage < TD_STAGE_TELL) {
 		return stage == TD_STAGE_PARK ? inlet_batch_park(inlet, batch, info)
 					      : inlet_batch_call(inlet, batch, stage, info);

@@ -99,3 +99,26 @@ rt_err td_inlet_save(struct td_inlet *inlet, Troupe__Inlets__Ask *ask, struct rt
 	}
 	return td_inlets_ask(inlet->inlets, in, ask, NULL, info);
 }
+
+rt_err td_inlet_confirm(
+	const struct td_inlet *inlet, Troupe__Inlets__Listing **out, struct rt_errinfo *info)
+{
+	const Troupe__Inlets__Ask ask = TROUPE__INLETS__ASK__INIT;
+	const struct pr_call in = {.kind = TROUPE__KIND__KIND_QUERY,
+		.id = rt_bytes_str(inlet->name),
+		.name = rt_bytes_str("List")};
+	Troupe__Inlets__Listing *listing = NULL;
+	RT_TRY(td_inlets_ask(inlet->inlets, in, &ask, &listing, info));
+	const Troupe__Inlets__Inlet *now =
+		listing != NULL && listing->n_inlets == 1 ? listing->inlets[0]->inlet : NULL;
+	const bool is_same = now != NULL && now->created_ms == inlet->settings->created_ms &&
+			     now->skips == inlet->settings->skips &&
+			     strcmp(now->map, inlet->settings->map) == 0;
+	if (is_same && out != NULL) {
+		*out = listing;
+		return RT_OK;
+	}
+	troupe__inlets__listing__free_unpacked(listing, NULL);
+	return is_same ? RT_OK
+		       : rt_errinfo_set(info, RT_E_UNAVAILABLE, "its settings are changing");
+}

@@ -48,6 +48,7 @@ struct td_inlet {
 
 	/* The inlet's thread owns the rest. */
 	struct td_inlet_client outcomes;
+	uint64_t begun_ms;
 	uint64_t causes[SH_SHARDS_MAX]; /* the newest record of its commands in each shard */
 };
 
@@ -60,6 +61,9 @@ RT_NODISCARD rt_err td_inlets_ask(struct td_inlets *inlets, struct pr_call in,
 /* Sends Save, with the inlet's commands as its causes, so that no restore has it without them. */
 RT_NODISCARD rt_err td_inlet_save(
 	struct td_inlet *inlet, Troupe__Inlets__Ask *ask, struct rt_errinfo *info);
+/* Fails if the inlet has changed since its thread began. Otherwise the caller frees *out, if given. */
+RT_NODISCARD rt_err td_inlet_confirm(
+	const struct td_inlet *inlet, Troupe__Inlets__Listing **out, struct rt_errinfo *info);
 
 /* ---- batch.c ---- */
 /* What a message needs next. A batch does the first stage that any of its messages needs. */
@@ -98,6 +102,8 @@ void td_inlet_batch_clear(struct td_inlet_batch *batch);
 void td_inlet_batch_done(struct td_inlet_batch *batch);
 struct td_inlet_item *td_inlet_batch_add(const struct td_inlet *inlet, struct td_inlet_batch *batch,
 	Troupe__Inlets__Message *message);
+void td_inlet_item_park(
+	struct td_inlet_batch *batch, struct td_inlet_item *item, struct rt_bytes why);
 /* Makes one round of calls. Returns RT_OK if all messages are done, RT_E_AGAIN if some have got
  * further, and otherwise the reason why none has. It may be called again in any case. */
 RT_NODISCARD rt_err td_inlet_batch_step(

@@ -105,16 +105,15 @@ static rt_err inlet_source_place(struct td_inlet *inlet, struct td_inlet_source 
 	const Troupe__Inlets__Position *stored, struct rt_errinfo *info)
 {
 	struct td_inlet_client *kafka = &source->kafka;
-	uint64_t firsts[PARTITIONS_MAX] = {0}, start_ms = 0;
+	uint64_t firsts[PARTITIONS_MAX] = {0}, start_ms = inlet->settings->created_ms;
 	RT_TRY(inlet_source_find(kafka, RD_KAFKA_OFFSET_BEGINNING, firsts, info));
 	RT_TRY(inlet_source_find(kafka, RD_KAFKA_OFFSET_END, source->ends, info));
 	if (stored != NULL) {
 		return inlet_source_resume(inlet, source, stored, firsts, info);
 	}
-	if (inlet->settings->start[0] != '\0') {
+	if (strcmp(inlet->settings->start, "now") == 0 ||
+		rt_instant_parse(inlet->settings->start, &start_ms)) {
 		memcpy(firsts, source->ends, kafka->partitions * sizeof(*firsts));
-	}
-	if (rt_instant_parse(inlet->settings->start, &start_ms)) {
 		RT_TRY(inlet_source_find(kafka, (int64_t)start_ms, firsts, info));
 	}
 	for (uint32_t i = 0; i < kafka->partitions; i++) {
@@ -145,10 +144,6 @@ static rt_err inlet_source_assign(struct td_inlet_source *source, struct rt_erri
 static rt_err inlet_source_open(
 	struct td_inlet *inlet, struct td_inlet_source *source, struct rt_errinfo *info)
 {
-	const Troupe__Inlets__Ask ask = TROUPE__INLETS__ASK__INIT;
-	const struct pr_call in = {.kind = TROUPE__KIND__KIND_QUERY,
-		.id = rt_bytes_str(inlet->name),
-		.name = rt_bytes_str("List")};
 	Troupe__Inlets__Listing *listing = NULL;
 	RT_TRY(td_inlet_tell(inlet, NULL, info));
 	RT_TRY(td_inlet_client_open(inlet, &source->kafka, info));
@@ -164,15 +159,8 @@ static rt_err inlet_source_open(
 	for (uint32_t i = 0; i < count; i++) {
 		troupe__inlets__partition__init(&source->partitions[i]);
 	}
-	RT_TRY(td_inlets_ask(inlet->inlets, in, &ask, &listing, info));
-	/* Otherwise the inlet has changed, and this thread is about to be replaced. */
-	const Troupe__Inlets__Inlet *now =
-		listing->n_inlets == 1 ? listing->inlets[0]->inlet : NULL;
-	const bool is_same = now != NULL && now->created_ms == inlet->settings->created_ms &&
-			     now->skips == inlet->settings->skips;
-	const rt_err err =
-		is_same ? inlet_source_place(inlet, source, listing->inlets[0]->position, info)
-			: RT_E_AGAIN;
+	RT_TRY(td_inlet_confirm(inlet, &listing, info));
+	const rt_err err = inlet_source_place(inlet, source, listing->inlets[0]->position, info);
 	troupe__inlets__listing__free_unpacked(listing, NULL);
 	source->saved_ms = source->checked_ms = rt_clock_now_ms();
 	return err == RT_OK ? inlet_source_assign(source, info) : err;
@@ -257,13 +245,15 @@ static Troupe__Inlets__Message *inlet_source_message(
 	return message;
 }
 
-/* librdkafka reconnects by itself, and the regular check reports brokers that stay away. */
+/* librdkafka reconnects by itself, and the regular check reports brokers that stay away. It
+ * also looks for the coordinator of its group, which is never used. */
 static rt_err inlet_source_take_error(
 	struct td_inlet_source *source, const rd_kafka_message_t *record, struct rt_errinfo *info)
 {
 	const rd_kafka_resp_err_t code = record->err;
 	if (code == RD_KAFKA_RESP_ERR__TRANSPORT || code == RD_KAFKA_RESP_ERR__ALL_BROKERS_DOWN ||
-		code == RD_KAFKA_RESP_ERR__RESOLVE || code == RD_KAFKA_RESP_ERR__TIMED_OUT) {
+		code == RD_KAFKA_RESP_ERR__RESOLVE || code == RD_KAFKA_RESP_ERR__TIMED_OUT ||
+		code == RD_KAFKA_RESP_ERR_GROUP_AUTHORIZATION_FAILED) {
 		return RT_OK;
 	}
 	return code == RD_KAFKA_RESP_ERR__AUTO_OFFSET_RESET

@@ -46,6 +46,9 @@ static rd_kafka_resp_err_t outcome_produce(const struct td_inlet *inlet,
 	if (message->key.len > 0 && message->key.len <= HEADER_BYTES) {
 		fields[count++] = (rd_kafka_vu_t){
 			RD_KAFKA_VTYPE_KEY, .u.mem = {message->key.data, message->key.len}};
+	} else {
+		fields[count++] = (rd_kafka_vu_t){
+			RD_KAFKA_VTYPE_KEY, .u.mem = {message->id, strlen(message->id)}};
 	}
 	for (size_t i = 0;
 		!ac_inlet_is_webhook(inlet->settings) && i < message->n_headers && i < HEADERS_MAX;

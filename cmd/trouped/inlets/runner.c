@@ -74,6 +74,16 @@ static bool inlet_runner_redrive(struct inlet_runner *runner)
 				&batch.arena, page->parked[i], sizeof(**page->parked))));
 	}
 	bool has_moved = batch.count > 0 && inlet_runner_finish(runner, &batch) == RT_OK;
+	/* A redrive that gets nowhere ends, or it would hold up the new messages. */
+	if (batch.count > 0 && !has_moved && !inlet->thread.stopping) {
+		for (size_t i = 0; i < batch.count; i++) {
+			if (batch.items[i].stage < TD_STAGE_TELL) {
+				td_inlet_item_park(
+					&batch, &batch.items[i], rt_bytes_str(runner->info.text));
+			}
+		}
+		has_moved = inlet_runner_finish(runner, &batch) == RT_OK;
+	}
 	ask.unparked = RT_MUST(rt_arena_alloc(&batch.arena, (batch.count + 1) * sizeof(void *)));
 	for (size_t i = 0; i < batch.count; i++) {
 		Troupe__Inlets__Message *message = batch.items[i].message;
@@ -217,6 +227,7 @@ void td_inlet_run(void *arg)
 	struct inlet_runner runner = {.inlet = inlet};
 	(void)prctl(PR_SET_NAME, "inlet");
 	td_inlet_batch_init(&runner.batch);
+	inlet->begun_ms = rt_clock_now_ms();
 	for (int64_t wait_ms = 0; rt_background_sleep(&inlet->thread, wait_ms * MS_NS);) {
 		if (atomic_exchange(&inlet->redrives, false) && inlet_runner_redrive(&runner)) {
 			inlet->redrives = true;

@@ -182,7 +182,9 @@ static bool outlet_publishes(const struct td_outlet *outlet, const struct td_sin
 	bool wanted =
 		settings->n_events == 0 || ac_event_is_deleted(candidate->event.manifest) ||
 		rt_search_strings(settings->events, settings->n_events, candidate->event.manifest);
-	wanted = wanted && !(settings->skip_imported && ac_copy_is_any_by(candidate->event.by));
+	wanted = wanted && !(settings->skip_imported && ac_copy_is_any_by(candidate->event.by) &&
+				   (!ac_event_is_deleted(candidate->event.manifest) ||
+					   rt_bytes_is(candidate->event.by, AC_RETRACT_BY)));
 	for (size_t i = 0; wanted && i < delivery->n_park; i++) {
 		wanted = delivery->park[i]->event + 1 != candidate->number;
 	}

@@ -72,7 +72,6 @@ static rt_err public_events_take(struct td_sink_event *item, struct rt_bytes res
 	struct rt_bytes given[MEMBERS];
 	struct pr_metadata metadata;
 	char topic[AC_OUTLET_TOPIC_MAX + 1];
-	uint64_t version = 1;
 	for (size_t i = 0; i < MEMBERS; i++) {
 		const struct rt_bytes value =
 			pr_json_child(result, rt_bytes_str(members[i]), arena);
@@ -82,6 +81,9 @@ static rt_err public_events_take(struct td_sink_event *item, struct rt_bytes res
 		given[i].data =
 			RT_MUST(rt_arena_copy(arena, rt_bytes_chars(given[i]), given[i].size));
 	}
+	uint64_t version = given[EVENT].size > 0 && !rt_bytes_equal(given[EVENT], event->manifest)
+				   ? 1
+				   : event->version;
 	event->manifest = given[EVENT].size > 0 ? given[EVENT] : event->manifest;
 	event->payload = given[DATA];
 	event->metadata = given[METADATA];

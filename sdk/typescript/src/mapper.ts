@@ -61,7 +61,7 @@ export function mapper<Input = InletMessage>(name: string, map: (input: Input) =
   const served = aggregate(name, {
     state: {},
     commands: { Map: { json: t.string } },
-    replies: { Map: t.object({ json: t.string }) },
+    replies: { Map: { json: t.string } },
     events: {},
     decide: { Map: (_, { json }) => ({ json: print(map(t.json.parse(json) as Input)) }) },
     evolve: {},

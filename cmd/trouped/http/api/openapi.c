@@ -71,6 +71,7 @@ static const char builtin_schemas[] =
 		"\"properties\":{\"sequenceNr\":" REF("Integer64") ",\"events\":{" INT64 "},"
 		"\"reply\":" OBJECT "}},\n"
 	"\"Together\":" PARTS("2", "8") ",\n"
+	"\"v1.Webhook\":" OBJECT ",\n"
 	"\"v1.Batch\":" PARTS("1", "100") ",\n"
 	"\"v1.BatchResults\":{\"type\":\"object\",\"required\":[\"parts\",\"failed\"],"
 		"\"properties\":{\"failed\":{" INT64 "},\"parts\":{\"type\":\"array\",\"items\":{"

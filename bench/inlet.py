@@ -1,0 +1,99 @@
+#!/usr/bin/env python3
+"""How fast an inlet makes commands of a backlog in a real Kafka broker, by rules and through a worker.
+
+    make interop-kafka
+    bench/inlet.py [--messages 1000000] [--keys 10000] [--rounds 3] [--shards 64] [--only rules|py|mjs]
+
+Each message is a deposit into a built-in account. A round lasts from the first message that is reported as handled to
+the last. With `--shards 1`, the later rounds lie beyond the window of command ids.
+"""
+import argparse
+import json
+import os
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+
+from node import BUILD, Node, end_cleanly
+from outlet import Broker, call
+
+ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
+RULE = '{"entity": "account/{key}", "command": "Deposit", "data": {"amount": "{value.cents}"}}'
+PRODUCER = """
+import sys, confluent_kafka
+address, topic, messages, keys = sys.argv[1:]
+producer = confluent_kafka.Producer({"bootstrap.servers": address, "queue.buffering.max.messages": 0,
+                                     "enable.idempotence": True, "log_level": 0})
+for n in range(int(messages)):
+    producer.produce(topic, '{"payment": %d, "cents": 1, "currency": "EUR"}' % n, "k%d" % (n % int(keys)))
+sys.exit(producer.flush(300))
+"""
+WORKERS = {"py": [sys.executable, "-c", """
+from troupe import mapper, run
+@mapper
+def py(m):
+    return {"entity": "account/" + m["key"], "command": "Deposit", "data": {"amount": m["value"]["cents"]}}
+run(py)
+"""], "mjs": ["node", "--input-type=module", "-e", """
+import { mapper, work } from "troupe";
+await work([mapper("mjs", (m) => ({ entity: `account/${m.key}`, command: "Deposit",
+                                    data: { amount: m.value.cents } }))]);
+"""]}
+
+
+def consume(node: Node, name: str, source: str, count: int, how: list[str]) -> float:
+    """Returns the messages per second."""
+    call(node, "inlet", "add", name, "--from", source, "--force", *how)
+    seen: dict[int, float] = {}  # when each count was first reported
+    while count not in seen:
+        found = json.loads(call(node, "inlet", "status", name))
+        if found["parked"] or found["error"]:
+            raise RuntimeError(f"the inlet has failed: {found}")
+        seen.setdefault(found["done"], time.monotonic())
+        time.sleep(0.1)
+    call(node, "inlet", "remove", name)
+    first = min(seen.keys() - {0})
+    return (count - first) / (seen[count] - seen[first] or 1)
+
+
+def measure(kind: str, address: str, options: argparse.Namespace) -> None:
+    with tempfile.TemporaryDirectory(dir=BUILD) as folder, \
+            Node(folder, ["--effects-allow", address, "--shards", options.shards]) as node:
+        worker = subprocess.Popen(WORKERS.get(kind, ["true"]), cwd=ROOT + "/build/typescript",
+                                  env={**os.environ, "TROUPE_URL": node.url, "PYTHONPATH": ROOT + "/sdk/python"})
+        try:
+            consume(node, "open", f"kafka://{address}/open", options.keys,
+                    ["--map", '{"entity": "account/{key}", "command": "Open"}'])
+            how = ["--mapper", kind, "--type", "account"] if kind in WORKERS else ["--map", RULE]
+            rates = [round(consume(node, f"r{n}", f"kafka://{address}/pay", options.messages, how))
+                     for n in range(options.rounds)]
+        finally:
+            worker.kill()
+            worker.wait()
+        balance = json.loads(call(node, "query", "account/k0", "Balance"))["reply"]["balance"]
+        if balance != options.rounds * len(range(0, options.messages, options.keys)):
+            raise RuntimeError(f"an account has the wrong balance {balance}")
+        print(f"{kind}: {statistics.median(rates):,} messages/s; rounds {rates}", flush=True)
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    for name, default in ("messages", 1_000_000), ("keys", 10_000), ("rounds", 3):
+        parser.add_argument("--" + name, type=int, default=default)
+    parser.add_argument("--shards", default="64")
+    parser.add_argument("--only", choices=["rules", *WORKERS])
+    options = parser.parse_args()
+    end_cleanly()
+    with Broker() as broker:
+        for topic, count in ("open", options.keys), ("pay", options.messages):
+            broker.create(topic, 6)
+            subprocess.run([sys.executable, "-c", PRODUCER, broker.address(), topic, str(count), str(options.keys)],
+                           check=True, cwd=ROOT + "/build/interop/kafka/newer")
+        for kind in [options.only] if options.only else ["rules", *WORKERS]:
+            measure(kind, broker.address(), options)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,103 @@
+/* recover_inlets.c - undoes the positions and redrives that were stored after a lost command. */
+#include "sharding/recover/recover_inlets.h"
+
+#include <stdio.h>
+
+#include "actors/call/inlet_calls.h"
+#include "persistence/index/timer_rows.h"
+#include "persistence/pid_table.h"
+#include "proto/shard_offsets.h"
+#include "runtime/base/assert.h"
+
+struct inlet_row_history {
+	struct rt_bytes key;
+	struct rt_bytes packed; /* the row before the loss; empty if there is nothing to put back */
+	bool is_undone;
+};
+
+struct inlets_search {
+	const uint64_t *last;
+	uint32_t shard_count;
+	bool is_torn; /* a record of an inlet has lost a cause */
+	struct ps_pid_table rows;
+};
+
+static struct rt_bytes inlets_search_pack(const struct ps_timer *timer)
+{
+	uint8_t *bytes = RT_MUST(malloc(ps_timer_size(timer)));
+	return rt_bytes_of(bytes, (size_t)(ps_timer_put(bytes, timer) - bytes));
+}
+
+static void inlets_search_take_row(struct inlets_search *search, const struct ps_timer *timer)
+{
+	char key[PS_PID_MAX];
+	snprintf(
+		key, sizeof(key), "%.*s|%.*s", RT_BYTES_ARG(timer->pid), RT_BYTES_ARG(timer->name));
+	struct inlet_row_history *row = ps_pid_table_put(&search->rows, rt_bytes_str(key));
+	const bool is_position = rt_bytes_is(timer->name, "position"), is_set = timer->due_ms != 0;
+	row->is_undone = search->is_torn && is_position == is_set;
+	if (!row->is_undone) {
+		rt_bytes_free(row->packed);
+		row->packed = is_set ? inlets_search_pack(timer) : (struct rt_bytes){0};
+	} else if (is_position && row->packed.size == 0) {
+		const struct ps_timer cleared = {.pid = timer->pid, .name = timer->name};
+		row->packed = inlets_search_pack(&cleared);
+	}
+}
+
+static bool inlets_search_visit(void *arg, uint64_t offset, struct rt_bytes bytes)
+{
+	struct inlets_search *search = arg;
+	struct pr_shard_offsets causes;
+	struct ps_record record;
+	struct ps_timer timer;
+	struct rt_bytes packed;
+	(void)offset;
+	if (ps_record_decode(bytes, &record) != RT_OK) {
+		return true;
+	}
+	const bool is_of_inlet = rt_bytes_has_prefix(record.pid, AC_INLETS_TYPE "|");
+	if (is_of_inlet && record.depends_on.size > 0 &&
+		pr_shard_offsets_parse(record.depends_on, search->shard_count, &causes) == NULL) {
+		for (uint32_t i = 0; i < causes.count; i++) {
+			search->is_torn |= causes.at[i].offset > search->last[causes.at[i].shard];
+		}
+	}
+	while (ps_timers_next(&record.timers, &packed, &timer)) {
+		if (rt_bytes_has_prefix(timer.pid, AC_INLETS_TYPE "|") &&
+			!rt_bytes_is(timer.name, "settings")) {
+			search->is_torn &=
+				is_of_inlet; /* Otherwise an earlier recovery wrote it. */
+			inlets_search_take_row(search, &timer);
+		}
+	}
+	return true;
+}
+
+rt_err sh_inlets_recover(struct ps_store *store, const uint64_t *last, struct rt_byte_list *rows,
+	struct rt_errinfo *info)
+{
+	struct inlets_search search = {.last = last,
+		.shard_count = ps_store_shard_count(store),
+		.rows.entry_size = sizeof(struct inlet_row_history)};
+	const struct inlet_row_history *row;
+	for (uint32_t shard = 0; shard < search.shard_count; shard++) {
+		search.is_torn |=
+			last[shard] == 0; /* A sweep may have removed the causes in a lost shard. */
+	}
+	const uint64_t first = ps_store_first_offset(store, AC_INLETS_SHARD);
+	const rt_err err =
+		last[AC_INLETS_SHARD] < first
+			? RT_OK
+			: ps_store_read(store, AC_INLETS_SHARD, first, last[AC_INLETS_SHARD],
+				  inlets_search_visit, &search, info);
+	for (size_t cursor = 0; (row = ps_pid_table_next(&search.rows, &cursor)) != NULL;) {
+		if (row->is_undone && row->packed.size > 0) {
+			rt_byte_list_add(rows, row->packed);
+		} else {
+			rt_bytes_free(row->packed);
+		}
+	}
+	ps_pid_table_clear(&search.rows);
+	return err == RT_E_CORRUPT ? RT_OK : err; /* Damage does not prevent a recovery. */
+}
