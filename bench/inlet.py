@@ -15,11 +15,15 @@ import subprocess
 import sys
 import tempfile
 import time
+from contextlib import closing
 
 from node import BUILD, Node, end_cleanly
-from outlet import Broker, call
+from outlet import call
 
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
+sys.path.append(ROOT + "/tests/interop")
+from kafka_broker import Broker  # noqa: E402
+
 RULE = '{"entity": "account/{key}", "command": "Deposit", "data": {"amount": "{value.cents}"}}'
 PRODUCER = """
 import sys, confluent_kafka
@@ -59,8 +63,8 @@ def consume(node: Node, name: str, source: str, count: int, how: list[str]) -> f
 
 
 def measure(kind: str, address: str, options: argparse.Namespace) -> None:
-    with tempfile.TemporaryDirectory(dir=BUILD) as folder, \
-            Node(folder, ["--effects-allow", address, "--shards", options.shards]) as node:
+    with tempfile.TemporaryDirectory(dir=os.environ.get("BENCH_DIR")) as folder, \
+            closing(Node(folder + "/node", "--effects-allow", address, "--shards", options.shards)) as node:
         worker = subprocess.Popen(WORKERS.get(kind, ["true"]), cwd=ROOT + "/build/typescript",
                                   env={**os.environ, "TROUPE_URL": node.url, "PYTHONPATH": ROOT + "/sdk/python"})
         try:
@@ -75,7 +79,7 @@ def measure(kind: str, address: str, options: argparse.Namespace) -> None:
         balance = json.loads(call(node, "query", "account/k0", "Balance"))["reply"]["balance"]
         if balance != options.rounds * len(range(0, options.messages, options.keys)):
             raise RuntimeError(f"an account has the wrong balance {balance}")
-        print(f"{kind}: {statistics.median(rates):,} messages/s; rounds {rates}", flush=True)
+        print(f"{kind}: {statistics.median(rates):,.0f} messages/s; rounds {rates}", flush=True)
 
 
 def main() -> None:

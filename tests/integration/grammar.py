@@ -75,7 +75,7 @@ class Shell(unittest.TestCase):
         return done
 
     @contextlib.contextmanager
-    def running(self, line: str) -> Iterator[Any]:
+    def running(self, line: str, may_end: bool = False) -> Iterator[Any]:
         """Runs a command until the end of the block, and yields a function that reads its output so far."""
         def output() -> str:
             with open(log.name) as file:
@@ -86,7 +86,7 @@ class Shell(unittest.TestCase):
                 stderr=log) as process:
             try:
                 yield output
-                self.assertIsNone(process.poll(), output())
+                self.assertIn(process.poll(), (None, DONE) if may_end else (None,), output())
             finally:
                 process.send_signal(signal.SIGTERM)
 
@@ -136,12 +136,15 @@ NOT_RUN = {
     "troupe rehearse --sample 5% --type order -- node": "needs Node.js; rehearsal.py runs it",
     "troupe work --workers auto": "starts a program for each core; work_group.py runs it",
     "troupe rehearse --backup": "starts a node and two programs; rehearsal.py runs it",
+    "troupe inlet add": "needs a broker or a secret; inlets.py runs it",
     "troupe cluster up 5": "five more nodes would show nothing that three do not",
     "troupe bench --stages": "runs at full load for 40 s; benchmarks.py has shorter stages",
 }
-# The examples that run and may exit with 1, with what they then print. The first three lack a state that is
+# The examples that run and may exit with 1, with what they then print. The first five lack a state that is
 # costly to reach. The last two do their work, and then ask for a rebuild of the views.
 REFUSED_WITH = {
+    "troupe inlet skip": "has not stopped",
+    "troupe inlet drop": "no such message",
     "troupe outlet skip": "has no failing event",
     "troupe projection take-over": "belongs to this cluster already",
     "troupe release drop order": "order has events",
@@ -286,6 +289,8 @@ class Examples(Shell):
                     "schedule resume", "schedule run", "schedule remove", "effects list", "effects retry",
                     "effects drop", "outlet add", "outlet list", "outlet status", "outlet pause", "outlet resume")
         self.all_of("outlet skip", "outlet take-over", "outlet remove", "consumer remove")
+        self.client.command("$inlets", "orders", "Add", {"inlet": {"from": "webhook:github", "map": '{"ignore":true}'}})
+        self.all_of(*(name for name in self.left if name.startswith("inlet ")))
 
     def worker_projection(self) -> None:
         at = self.send("cart/18", "Add", text="no number")
@@ -311,7 +316,7 @@ class Examples(Shell):
         shutil.rmtree(self.path("restored"))
         self.example("restore")
         self.example("restore")
-        with self.running(self.take("restore")) as output:
+        with self.running(self.take("restore"), may_end=True) as output:
             until(self, lambda: "caught up" in output())
             self.all_of("standby status", "standby promote")
         shutil.rmtree(self.path("backup/shop"))

@@ -18,6 +18,7 @@ from decimal import Decimal
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 from cli import DONE, REFUSED, USAGE, run_troupe  # noqa: E402
 from importing import THEN, Importing, account, as_json, counts, without  # noqa: E402
+from node import trouped  # noqa: E402
 from people import Person, directory  # noqa: E402
 from programs import start_worker  # noqa: E402
 from troupe import Aggregate, command  # noqa: E402
@@ -53,7 +54,7 @@ def noted(id, text, second=0):
 class Values(Importing):
     def test_a_history_that_runs_backwards_is_named(self):
         said = run_troupe("import", url=self.node.url, stdin=as_json(without(account(self.id, 4)[::-1], "seq")))
-        self.assertRegex(said.err, "backwards|newest|older")
+        self.assertRegex(said.err, "the oldest first")
 
     def test_numbers_keep_their_digits(self):
         numbers = '{"at":1583323200.123456,"sum":12345678901234567.89,"n":4611686018427387905}'
@@ -65,13 +66,13 @@ class Values(Importing):
 
     def test_an_array_is_read_whole_or_not_at_all(self):
         text = json.dumps(account(self.id, 3, ref='],"{\\'), indent=1)
-        for damaged in text[:-1], text[:-40], text + "x":
-            self.rejects(damaged, "line")
+        for damaged, cause in (text[:-1], "array"), (text[:-40], "array"), (text + "x", "line 34"):
+            self.rejects(damaged, cause)
         self.assertEqual(counts(self.load(text)), {"imported": 3})
 
     def test_a_source_that_counts_from_0_keeps_its_checks(self):
         events = [{**each, "seq": each["seq"] - 1} for each in account(self.id, 4)]
-        self.assertIn("one is missing", self.load(events[:2] + events[3:], "--renumber", "--dry-run").err)
+        self.assertIn("one is missing", self.load(events[:2] + events[3:], "--renumber", "--dry-run", code=USAGE).err)
         self.rejects(events[:2] + events[3:], "line 3", flags=["--seq-from", "0"])
         self.assertEqual([counts(self.load(part, "--seq-from", "0")) for part in (events[:2], events[2:])],
                          [{"imported": 2}] * 2)
@@ -94,6 +95,7 @@ class Values(Importing):
 
 class WithWorkers(Importing):
     def serve(self, *parts):
+        os.environ["TROUPED"] = trouped()
         self.node = self.enterContext(TestNode(*parts))
 
     def test_the_times_of_other_tools_are_read(self):
@@ -228,7 +230,7 @@ def wrapped(dice, field):
     if dice.random() < .4:
         return field
     return wrapped(dice, dice.choice([
-        (f"list[{hint}]", f"t.list({schema})", within("[%s]")),
+        (f"list[{hint}]", f"t.array({schema})", within("[%s]")),
         (f"dataclasses.make_dataclass('C{dice.getrandbits(40)}', [('x', {hint})])", f"t.object({{ x: {schema} }})",
          within('{"x": %s}')),
         (f"Optional[{hint}]", f"{schema}.nullable()", lambda dice: dice.choice([("null", None), spell(dice)]))]))

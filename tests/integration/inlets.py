@@ -171,7 +171,7 @@ class OneNode(Calls, unittest.TestCase):
         self.add_inlet({"entity": "account/{id}", "command": "Open"})
         self.pay("c", 0)
         self.open("d")
-        self.call("keep", "account", "--idle", "1s")
+        self.call("keep", "account", "forever", "--idle", "1s")
         until(self, lambda: self.call("sweep", "--now") and '"d"' not in self.call("entities", "account").out)
         self.assertEqual([one["id"] for one in self.call("entities", "account").lines], ["c"])
 

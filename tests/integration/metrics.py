@@ -300,6 +300,8 @@ class Cluster(cluster.ClusterTest):
         self.add("n1", args=["--roles", "write,view,effects", "--effects-allow", "localhost"])
         self.add("n2", args=["--roles", "write"])
         self.call("outlet", "add", "hook", "--to", "http://localhost/", "--tag", "unused")
+        self.call("send", "$inlets/in", "Add", json.dumps({"inlet": {"from": "webhook:github",
+                                                                     "map": '{"ignore": true}'}}))
         self.enterContext(application(self.directory, self.url))
         with SafeNode(args=["--roles", "write", "--shards", "1"]) as safe, Web(safe) as web:
             web.get("/v1/status")

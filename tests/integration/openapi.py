@@ -83,7 +83,7 @@ class OpenApi(unittest.TestCase):
                     self.check_content(self.resolve(response))
                 self.check_content(operation.get("requestBody", {}))
                 if path.startswith(("/models/", "/admin/", "/.troupe/", "/v1/timers/", "/v1/schedules/",
-                                    "/v1/effects/", "/v1/projections/", "/processes/")):
+                                    "/v1/effects/", "/v1/projections/", "/processes/", "/v1/inlets/")):
                     continue
                 headers = {one["name"] for one in parameters if one["in"] == "header"}
                 self.assertIn("X-Position" if method == "get" else "Idempotency-Key", headers)

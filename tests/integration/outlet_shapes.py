@@ -11,7 +11,7 @@ from cli import DONE, UNAVAILABLE, run_troupe  # noqa: E402
 from customers import Order  # noqa: E402
 from effects import LOOPBACK  # noqa: E402
 from importing import THEN, account, as_json  # noqa: E402
-from node import until  # noqa: E402
+from node import trouped, until  # noqa: E402
 from outlets import Calls, Hook, names  # noqa: E402
 from receiver import Receiver  # noqa: E402
 from troupe import mapper  # noqa: E402
@@ -27,6 +27,7 @@ def public(event):
 
 class Shapes(Calls, unittest.TestCase):
     def setUp(self):
+        os.environ["TROUPED"] = trouped()
         self.node = self.enterContext(TestNode(Order, public, options=[*LOOPBACK, "--examples", "yes"]))
 
     def call(self, *words, code=DONE, stdin=None):
@@ -88,7 +89,7 @@ class Shapes(Calls, unittest.TestCase):
         closed.bind(("127.0.0.1", 0))
         url = "http://%s:%d/" % closed.getsockname()
         for n in range(3):
-            self.assertIn("refused", self.outlet("add", f"o{n}", "--to", url, "--check", code=UNAVAILABLE).err)
+            self.assertIn("connect", self.outlet("add", f"o{n}", "--to", url, "--check", code=UNAVAILABLE).err)
 
 
 if __name__ == "__main__":

@@ -89,6 +89,8 @@ def sanitized(driver: Driver, variant: str) -> int:
     cases = {"tests/integration/workers.py": ["Calls", "Turns"], "tests/integration/tokens.py": ["OneNode", "Guessing"],
              "tests/integration/consumers.py": ["Projections", "Tokens"],
              "tests/integration/outlets.py": ["Protocol", "OneNode.test_filters_start_and_cloudevents"],
+             "tests/integration/inlets.py": [
+                 "OneNode.test_what_cannot_be_read_is_parked_until_it_is_redriven_or_dropped"],
              "tests/integration/removing.py": ["InACluster.test_a_view_in_the_node_forgets",
                                                "OnAFastClock.test_old_events_go_and_the_state_stays"],
              "tests/integration/erasing.py": ["OnOneNode.test_only_the_persons_fields_change_and_the_entity_goes_on",

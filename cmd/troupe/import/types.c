@@ -233,6 +233,29 @@ static const ProtobufCMessageDescriptor *types_message(
 						: ac_event_upcaster(known, event->version)->from;
 }
 
+/* In protobuf, a field that is null is absent. Tools such as DuckDB write other events' fields so. */
+static bool types_drop_nulls(struct tr_types *types, struct rt_bytes *data)
+{
+	struct pr_buffer text = {0};
+	struct rt_errinfo info;
+	uint64_t hash;
+	if (pr_json_take_object(&types->arena, data, &hash, &info) != RT_OK) {
+		return false;
+	}
+	pr_buffer_str(&text, "{");
+	for (struct pr_json_parts parts = pr_json_parts_of(rt_text_trim(*data));
+		pr_json_parts_next(&parts);) {
+		if (!rt_bytes_is(parts.value, "null")) {
+			pr_json_begin_part(&text, parts.key);
+			pr_buffer_append(&text, parts.value);
+		}
+	}
+	pr_buffer_str(&text, "}");
+	*data = pr_buffer_move(&text, &types->arena);
+	pr_buffer_clear(&text);
+	return true;
+}
+
 static rt_err types_encode_protobuf(struct tr_types *types, const struct ac_type *type,
 	struct pr_event *event, struct rt_errinfo *info)
 {
@@ -241,7 +264,10 @@ static rt_err types_encode_protobuf(struct tr_types *types, const struct ac_type
 		return rt_errinfo_set(
 			info, RT_E_INVAL, "is empty; write {} if all fields have their defaults");
 	}
-	RT_TRY(pr_json_parse(message, event->payload, &types->encoded, info));
+	const rt_err err = pr_json_parse(message, event->payload, &types->encoded, info);
+	RT_TRY(err != RT_OK && types_drop_nulls(types, &event->payload)
+			? pr_json_parse(message, event->payload, &types->encoded, info)
+			: err);
 	event->payload = types->encoded;
 	return RT_OK;
 }
