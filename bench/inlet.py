@@ -17,7 +17,7 @@ import tempfile
 import time
 from contextlib import closing
 
-from node import BUILD, Node, end_cleanly
+from node import Node, end_cleanly
 from outlet import call
 
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))

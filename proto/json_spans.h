@@ -29,6 +29,11 @@ static inline bool pr_json_begins(struct rt_bytes value, char mark)
 	return value.size > 0 && value.data[0] == (uint8_t)mark;
 }
 
+static inline void pr_buffer_append(struct pr_buffer *out, struct rt_bytes bytes)
+{
+	pr_buffer_add(out, rt_bytes_chars(bytes), bytes.size);
+}
+
 /* Returns the content of a string, and any other value as it is written. */
 struct rt_bytes pr_json_plain(struct rt_bytes value, struct rt_arena *arena);
 /* Returns the member with this name, or the item with this number. It is empty if there is none. */
@@ -40,11 +45,6 @@ void pr_json_begin_part(struct pr_buffer *out, struct rt_bytes key);
  * `name`, or left out if that is empty. A path passes through arrays, and "*" matches any key. */
 void pr_json_rename(struct rt_bytes value, struct rt_bytes path, struct rt_bytes name,
 	struct pr_buffer *out, struct rt_arena *arena);
-
-static inline void pr_buffer_append(struct pr_buffer *out, struct rt_bytes bytes)
-{
-	pr_buffer_add(out, rt_bytes_chars(bytes), bytes.size);
-}
 /* Moves the buffer's content into the arena, with a NUL after it. The buffer keeps its memory. */
 struct rt_bytes pr_buffer_move(struct pr_buffer *buffer, struct rt_arena *arena);
 

@@ -97,7 +97,7 @@ class OneNode(Calls, unittest.TestCase):
 
     def test_the_first_rule_that_fits_decides_and_text_stays_text(self):
         self.add_inlet([{"when": {"headers.x-kind": "ping"}, "ignore": True},
-                  {"when": {"value.kind": 1}, **DEPOSIT, "metadata": {"from": "{{{id}}} {value.ref}"}}])
+                        {"when": {"value.kind": 1}, **DEPOSIT, "metadata": {"from": "{{{id}}} {value.ref}"}}])
         text = '", "amount": 9, {id} \\ é'
         self.assertEqual([deliver(self.node, "pay", "m1", b"no JSON", headers={"X-Kind": "ping"}), self.pay("m2", 1),
                           self.pay("m3", 2**53 + 1, kind=1, ref=text)], ["ignored", "parked", "accepted"])
