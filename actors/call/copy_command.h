@@ -29,6 +29,9 @@
 #define AC_IMPORT_AND_REACT_COMMAND "$ImportAndReact"
 #define AC_RETRACT_COMMAND          "$Retract"
 #define AC_RETRACT_BY               AC_COPY_BY "$replace"
+/* As the payload of STATE "$Import": the entity takes only an import's commands, or all again. */
+#define AC_IMPORT_HOLD              "h"
+#define AC_IMPORT_RELEASE           "r"
 #define AC_IMPORT_TRIAL_BYTES       (64u << 20) /* most bytes of one entity's events in a trial */
 #define AC_IMPORT_EVENTS_MAX        2000u       /* most events in one import call */
 /* The prefix of a copied record's `by`, in place of AC_COPY_BY, if process managers are to react to

@@ -11,5 +11,9 @@
 /* A built-in command of every entity, which changes nothing. Its `content` is a hash of the entity
  * that a mapper has chosen for a message, so a repeat fails if the mapper now chooses another. */
 #define AC_PIN_COMMAND         "$Pin"
+/* The error of a message that is parked for that reason. A redrive of all messages leaves it. */
+#define AC_INLET_PINNED                                                                           \
+	"the mapper has earlier chosen another entity, where the message may have taken effect; " \
+	"redrive it by its id only if it has not"
 
 #endif

@@ -11,6 +11,7 @@
 #include "actors/catalog/never_alone.h"
 #include "actors/entity/carry.h"
 #include "actors/entity/catalog_mark.h"
+#include "actors/entity/import_trial.h"
 #include "actors/entity/proxy.h"
 #include "actors/entity/reply.h"
 #include "actors/module/crash_blame.h"
@@ -511,7 +512,9 @@ void ac_entity_handle(struct ac_entity *entity, struct ac_call *call)
 			/* The lookup of the command id now owns the call. A timer's command skips
 			 * the lookup: while the timer is still set, its command cannot have run
 			 * yet. */
-		} else if (ac_decision_is_outdated(call) || decision_is_only_lookup(call)) {
+		} else if (ac_decision_is_outdated(call) || decision_is_only_lookup(call) ||
+			   (entity->shard->replaced.count > 0 &&
+				   ac_import_holds_back(entity->shard, call))) {
 			ac_answer(host, call);
 		} else if (host->read_only &&
 			   !ac_reserve_take(&host->reserve, ac_reserve_use_of(&call->in),

@@ -29,6 +29,7 @@
 #include "actors/module/codec.h"
 #include "persistence/index/indexer.h"
 #include "persistence/journal/writer.h"
+#include "persistence/pid_table.h"
 #include "persistence/read/reader.h"
 #include "runtime/base/queue.h"
 
@@ -227,6 +228,8 @@ struct ac_shard {
 	/* Reads and long polls of single entities that are in progress. */
 	struct ac_waiters waiters;
 	LIST_HEAD(, ac_import_trial) trials; /* those that are incomplete (import_trial.h) */
+	struct ps_pid_table replaced; /* the entities that an import holds, until `replaced_ms` */
+	uint64_t replaced_ms;
 	struct ac_offset_waits offset_waits; /* reads that wait for an offset to be committed */
 };
 

@@ -601,6 +601,11 @@ static const char *stream_read_request(struct ac_waiter *waiter)
 
 static void stream_start_trial(struct ac_waiter *waiter)
 {
+	if (ac_import_hold(waiter->shard, waiter->call)) {
+		waiter->call->out.code = TROUPE__CODE__CODE_OK;
+		stream_finish(waiter);
+		return;
+	}
 	waiter->checks_imported = waiter->call->in.payload.size == 0;
 	waiter->from_seq = waiter->checks_imported;
 	if (!waiter->checks_imported) {

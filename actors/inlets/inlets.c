@@ -42,6 +42,7 @@ static void inlets_take_report(
 	inlet->owned_ms = owns && strcmp(report->state, "stalled") != 0 ? now_ms : inlet->owned_ms;
 	inlet->done += report->done;
 	inlet->rejected += report->rejected;
+	inlet->refused += report->refused;
 	/* Every node receives webhooks, so the error of any node is shown. The cause of a failure
 	 * stays until the next owner has tried. */
 	const bool hides = !is_stale && inlet->report->error[0] != '\0' &&
@@ -76,6 +77,7 @@ static Troupe__Inlets__Status inlets_status(struct ac_inlet *inlet, uint64_t now
 	status.inlet = inlet->settings;
 	status.done = inlet->done;
 	status.rejected = inlet->rejected;
+	status.refused = inlet->refused;
 	status.parked = inlet->parked_count;
 	for (size_t i = 0; i < inlet->parked_count; i++) {
 		status.redriving += inlet->parked[i].is_redriven;
@@ -129,7 +131,7 @@ static void inlets_set(struct ac_inlets *inlets, const Troupe__Inlets__Inlet *ol
 {
 	char *maps[EARLIER_MAPS] = {old->map};
 	next.earlier_maps = maps;
-	next.n_earlier_maps = old->map[0] != '\0' && strcmp(old->map, next.map) != 0;
+	next.n_earlier_maps = old->map[0] != '\0' && !ac_inlet_same_entities(old->map, next.map);
 	for (size_t i = 0; i < old->n_earlier_maps && next.n_earlier_maps < EARLIER_MAPS; i++) {
 		maps[next.n_earlier_maps++] = old->earlier_maps[i];
 	}
@@ -196,7 +198,9 @@ static void inlets_add_again(struct ac_inlets *inlets, struct ac_inlet *inlet,
 			"only the mapper %s knows which entities have got earlier messages; change "
 			"its "
 			"code instead, or remove the inlet and add it again%s",
-			old->mapper, ac_inlet_is_webhook(old) ? "" : " with --start");
+			old->mapper,
+			ac_inlet_is_webhook(old) ? " once no sender retries them"
+						 : " with --start");
 	} else {
 		inlets_set(inlets, old, *settings, call);
 	}
@@ -228,47 +232,83 @@ static void inlets_add(
 	}
 }
 
+static bool inlets_refuse_if_full(const struct ac_inlet *inlet, struct ac_call *call)
+{
+	const bool is_full =
+		inlet->parked_count >= PARKED_MAX || inlet->parked_bytes >= PARKED_BYTES;
+	if (is_full) {
+		ac_call_fail(call, TROUPE__CODE__CODE_REFUSED,
+			"no more messages can be parked; redrive or drop some");
+	}
+	return is_full;
+}
+
+static bool inlets_is_ahead(const Troupe__Inlets__Position *position, const char *id)
+{
+	char *colon;
+	const uint64_t partition = strtoull(id, &colon, 10);
+	return *colon == ':' &&
+	       (partition >= position->n_partitions ||
+		       strtoull(colon + 1, NULL, 10) >= position->partitions[partition]->next);
+}
+
+/* A topic's batch is parked whole, and the inlet stalls only once its position is stored. */
 static void inlets_save(struct ac_inlets *inlets, const struct ac_inlet *inlet,
 	const Troupe__Inlets__Ask *ask, struct ac_call *call)
 {
+	const bool is_webhook = ac_inlet_is_webhook(inlet->settings);
 	for (size_t i = 0; i < ask->n_unparked; i++) {
 		ac_inlet_table_change(inlets, call, &ask->unparked[i]->base, true);
 	}
 	for (size_t i = 0; i < ask->n_parked; i++) {
 		const bool is_new = ac_inlet_table_find_parked(inlet, ask->parked[i]) == NULL;
-		if (is_new && !ask->redriven &&
-			(inlet->parked_count >= PARKED_MAX ||
-				inlet->parked_bytes >= PARKED_BYTES)) {
-			ac_call_fail(call, TROUPE__CODE__CODE_REFUSED,
-				"no more messages can be parked; redrive or drop some");
+		if (is_new && ask->redriven) {
+			continue; /* It was dropped during its redrive. */
+		}
+		if (is_new && is_webhook && inlets_refuse_if_full(inlet, call)) {
 			return;
 		}
-		/* A message that was dropped during its redrive stays dropped. */
-		if (!is_new || !ask->redriven) {
-			ac_inlet_table_change(inlets, call, &ask->parked[i]->base, false);
+		ac_inlet_table_change(inlets, call, &ask->parked[i]->base, false);
+		if (is_new && inlet->parked_count > 0) {
+			inlet->parked[inlet->parked_count - 1].is_ahead = !is_webhook;
 		}
 	}
 	if (ask->position != NULL) {
 		ac_inlet_table_change(inlets, call, &ask->position->base, false);
+		for (size_t i = 0; i < inlet->parked_count; i++) {
+			struct ac_parked_message *parked = &inlet->parked[i];
+			parked->is_ahead = parked->is_ahead &&
+					   inlets_is_ahead(ask->position, parked->message->id);
+		}
+		(void)inlets_refuse_if_full(inlet, call);
 	}
 }
 
 static void inlets_unpark(struct ac_inlets *inlets, const struct ac_inlet *inlet,
 	const Troupe__Inlets__Ask *ask, struct ac_call *call)
 {
-	bool found = ask->all;
+	bool found = ask->all, is_early = false;
 	for (size_t i = inlet->parked_count; i-- > 0;) {
 		struct ac_parked_message *parked = &inlet->parked[i];
 		if (!ask->all && strcmp(parked->message->id, ask->message) != 0) {
 			continue;
 		}
 		found = true;
-		parked->is_redriven = !parked->message->cut;
-		if (call->operation == AC_OP_INLETS_DROP) {
+		if (call->operation == AC_OP_INLETS_REDRIVE) {
+			parked->is_redriven =
+				!parked->message->cut &&
+				!(ask->all && strcmp(parked->message->error, AC_INLET_PINNED) == 0);
+		} else if (parked->is_ahead) {
+			is_early = true;
+		} else {
 			ac_inlet_table_change(inlets, call, &parked->message->base, true);
 		}
 	}
-	if (!found) {
+	if (is_early) {
+		ac_call_fail(call, TROUPE__CODE__CODE_REFUSED,
+			"a message stays, since the inlet would read it again; let it finish its "
+			"batch");
+	} else if (!found) {
 		ac_call_fail(call, TROUPE__CODE__CODE_REFUSED,
 			"no such message is parked; see troupe inlet parked %s", inlet->name);
 	}

@@ -69,7 +69,9 @@ void ac_inlet_add_message(
 	struct rt_errinfo info;
 	struct rt_bytes value;
 	pr_json_text(out, "id", message->id);
-	inlet_rules_add_text(out, "key", "keyBase64", message->key);
+	if (message->key.len > 0) {
+		inlet_rules_add_text(out, "key", "keyBase64", message->key);
+	}
 	if (ac_inlet_value(message, arena, &value, &info) == RT_OK) {
 		pr_json_key(out, "value");
 		pr_buffer_append(out, value);
@@ -88,7 +90,9 @@ void ac_inlet_add_message(
 		}
 	}
 	pr_buffer_str(out, "}");
-	pr_json_uint(out, "timeMs", message->time_ms);
+	if (message->time_ms != 0) {
+		pr_json_uint(out, "timeMs", message->time_ms);
+	}
 }
 
 /* ---- rules ---- */
@@ -104,6 +108,12 @@ static rt_err inlet_rules_find(struct filling *filling, struct rt_bytes path, st
 	if (!is_value && !is_key && !is_id && !(rt_bytes_is(root, "headers") && rest.size > 0)) {
 		return rt_errinfo_set(filling->info, RT_E_INVAL,
 			"expected key, id, value, value.PATH or headers.NAME, found \"%.*s\"",
+			RT_BYTES_ARG(path));
+	}
+	if (message == NULL && (memchr(path.data, '[', path.size) != NULL ||
+				       memchr(path.data, '*', path.size) != NULL)) {
+		return rt_errinfo_set(filling->info, RT_E_INVAL,
+			"%.*s: name an item by its number, as in value.lines.0.sku",
 			RT_BYTES_ARG(path));
 	}
 	if (message == NULL) {
@@ -218,6 +228,22 @@ static rt_err inlet_rules_fill(struct filling *filling, struct rt_bytes pattern,
 	return RT_OK;
 }
 
+/* Returns the text by which `when` compares a value. A fraction loses its trailing zeros. */
+static struct rt_bytes inlet_rules_comparable(struct rt_bytes value, struct rt_arena *arena)
+{
+	size_t point = value.size;
+	while (point > 0 && value.data[point - 1] >= '0' && value.data[point - 1] <= '9') {
+		point--;
+	}
+	if (point > 0 && value.data[point - 1] == '.') {
+		while (value.data[value.size - 1] == '0') {
+			value.size--;
+		}
+		value.size -= value.size == point;
+	}
+	return pr_json_plain(value, arena);
+}
+
 static rt_err inlet_rules_match(struct filling *filling, struct rt_bytes rule, bool *out)
 {
 	struct rt_arena *arena = filling->arena;
@@ -234,8 +260,8 @@ static rt_err inlet_rules_match(struct filling *filling, struct rt_bytes rule, b
 		found = found.size > 0 ? found : rt_bytes_str("null");
 		*out = filling->message == NULL ||
 		       (rt_bytes_is(found, "null") == rt_bytes_is(parts.value, "null") &&
-			       rt_bytes_equal(pr_json_plain(found, arena),
-				       pr_json_plain(parts.value, arena)));
+			       rt_bytes_equal(inlet_rules_comparable(found, arena),
+				       inlet_rules_comparable(parts.value, arena)));
 	}
 	return RT_OK;
 }
@@ -315,6 +341,25 @@ rt_err ac_inlet_read_command(struct rt_bytes object, struct rt_arena *arena, str
 }
 
 /* ---- settings ---- */
+
+bool ac_inlet_same_entities(const char *rules, const char *others)
+{
+	struct pr_json_parts ours = inlet_rules_of(rt_text_trim(rt_bytes_str(rules))),
+			     theirs = inlet_rules_of(rt_text_trim(rt_bytes_str(others)));
+	const struct rt_bytes names[] = {rt_bytes_str("when"), rt_bytes_str("entity")};
+	struct rt_arena arena;
+	bool same = true;
+	rt_arena_init(&arena, 0, 0);
+	while (same && pr_json_parts_next(&ours)) {
+		same = pr_json_parts_next(&theirs);
+		for (size_t i = 0; same && i < 2; i++) {
+			same = rt_bytes_equal(pr_json_child(ours.value, names[i], &arena),
+				pr_json_child(theirs.value, names[i], &arena));
+		}
+	}
+	rt_arena_done(&arena);
+	return same;
+}
 
 static rt_err inlet_rules_check_one(
 	struct rt_bytes rule, struct rt_arena *arena, struct rt_errinfo *info)

@@ -41,6 +41,8 @@ void ac_inlet_add_message(
  * rules must have passed ac_inlet_check. Returns RT_E_INVAL if none matches, or a value is missing. */
 RT_NODISCARD rt_err ac_inlet_apply(struct rt_bytes rules, const Troupe__Inlets__Message *message,
 	struct rt_arena *arena, struct rt_bytes *out, struct rt_errinfo *info);
+/* Returns true if `others` choose the same entity for each message that fits `rules`. */
+bool ac_inlet_same_entities(const char *rules, const char *others);
 /* Reads such an object, or a mapper's result, into a call. Returns RT_E_INVAL unless it is a command
  * of an application. */
 RT_NODISCARD rt_err ac_inlet_read_command(struct rt_bytes object, struct rt_arena *arena,

@@ -77,8 +77,8 @@ static void inlet_table_park(
 	}
 	inlet->parked_bytes += row->what.size - parked->bytes;
 	troupe__inlets__message__free_unpacked(parked->message, NULL);
-	*parked = (struct ac_parked_message){
-		inlet_table_key(message), row->due_ms, message, row->what.size, false};
+	*parked = (struct ac_parked_message){inlet_table_key(message), row->due_ms, message,
+		row->what.size, false, parked->is_ahead};
 }
 
 static bool inlet_table_apply(void *arg, const struct ps_timer_row *stored)

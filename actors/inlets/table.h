@@ -19,6 +19,7 @@ struct ac_parked_message {
 	Troupe__Inlets__Message *message;
 	size_t bytes;
 	bool is_redriven;
+	bool is_ahead; /* of the stored position, so that it may be read again */
 };
 
 struct ac_inlet {
@@ -32,7 +33,7 @@ struct ac_inlet {
 	char owner[160];
 	uint64_t owned_ms, renewed_ms;  /* when the owner last had no error, and last reported */
 	Troupe__Inlets__Status *report; /* the one that the status shows, or NULL */
-	uint64_t reported_ms, done, rejected;
+	uint64_t reported_ms, done, rejected, refused;
 	bool is_well;      /* it runs or is paused */
 	uint64_t since_ms; /* when that last changed */
 };

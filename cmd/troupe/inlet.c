@@ -70,6 +70,8 @@ static void inlet_add_row(struct tr_table *table, const Troupe__Inlets__Status *
 	tr_outlet_add_detail(out, "error", inlet_problem(one));
 	tr_outlet_add_detail(
 		out, "unsigned", one->rejected > 0 ? tr_format_integer(one->rejected).text : "");
+	tr_outlet_add_detail(
+		out, "refused", one->refused > 0 ? tr_format_integer(one->refused).text : "");
 	if (!details) {
 		return;
 	}

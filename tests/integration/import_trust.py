@@ -10,17 +10,21 @@ import random
 import sqlite3
 import struct
 import sys
+import threading
 import unittest
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from datetime import datetime, timedelta, timezone
 from decimal import Decimal
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
-from cli import DONE, REFUSED, USAGE, run_troupe  # noqa: E402
+from cli import DONE, REFUSED, UNAVAILABLE, USAGE, run_troupe  # noqa: E402
+from effects import LOOPBACK  # noqa: E402
 from importing import THEN, Importing, account, as_json, counts, without  # noqa: E402
 from node import trouped  # noqa: E402
 from people import Person, directory  # noqa: E402
 from programs import start_worker  # noqa: E402
+from receiver import Receiver  # noqa: E402
 from troupe import Aggregate, command  # noqa: E402
 from troupe.testing import TestNode  # noqa: E402
 
@@ -29,6 +33,7 @@ from troupe.testing import TestNode  # noqa: E402
 class Paid:
     at: datetime
     sum: Decimal = Decimal(0)
+    other: object = None
 
 
 class Till(Aggregate):
@@ -94,9 +99,9 @@ class Values(Importing):
 
 
 class WithWorkers(Importing):
-    def serve(self, *parts):
+    def serve(self, *parts, **more):
         os.environ["TROUPED"] = trouped()
-        self.node = self.enterContext(TestNode(*parts))
+        self.node = self.enterContext(TestNode(*parts, **more))
 
     def test_the_times_of_other_tools_are_read(self):
         self.serve(Till)
@@ -139,6 +144,32 @@ class WithWorkers(Importing):
         self.assertEqual(sorted(sqlite3.connect(self.directory + "/view").execute("SELECT * FROM notes")),
                          [("a", "next"), ("a", "right"), ("b", "own"), ("b", "wrong")])
         self.assertIn("c", [event["id"] for event in self.call("feed").lines if event["event"] == "Noted"])
+
+    def test_commands_wait_while_their_entity_is_replaced(self):
+        self.serve(Person, options=LOOPBACK)
+        seen, answers = threading.Event(), threading.Event()
+        hook = self.enterContext(Receiver(
+            lambda request: (b"$Deleted" not in request.body or seen.set() or answers.wait(60)) and 200))
+        self.load([noted("a", "wrong")])
+        self.call("outlet", "add", "out", "--to", hook.url())
+        self.call("outlet", "pause", "out")
+        self.assertIn("paused", self.load([noted("a", "right")], "--replace", code=UNAVAILABLE).err)
+        self.assertEqual(len(self.events("a", "person")), 1)
+        self.call("outlet", "resume", "out")
+        with ThreadPoolExecutor() as pool:
+            replaced = pool.submit(self.load, [noted("a", "right")], "--replace", "--timeout", "60")
+            self.assertTrue(seen.wait(60))
+            sent = pool.submit(self.call, "send", "person/a", "Note", '{"text": "own"}', "--timeout", "50")
+            self.call("send", "person/a", "Touch", "--timeout", "500ms", code=UNAVAILABLE)
+            answers.set()
+            self.assertEqual((counts(replaced.result())["imported"], sent.result().answer["seq"]), (1, 2))
+
+    def test_events_that_differ_in_a_last_digit_are_not_equal(self):
+        self.serve(Till)
+        events = [{**paid(other=2**64 + n), "seq": 1, "tags": "{NULL}"} for n in (0, 1)]
+        self.assertIn("line 2", self.load(events, code=USAGE).err)
+        self.load(events[:1])
+        self.assertNotIn("tags", self.events("a", "till")[0])
 
     def test_views_get_the_events_in_the_order_of_their_times(self):
         self.serve(Person, directory(self.directory + "/view"))

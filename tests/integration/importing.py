@@ -385,8 +385,8 @@ class InWorkers(unittest.TestCase):
             return self.call(node, "import", *flags, code=code, stdin=as_json([
                 {"type": "till", "id": "t", "seq": seq, "event": "Paid", "version": version, "data": data,
                  "timeMs": THEN}]))
-        for data, said in [({"cents": "5", "lines": []}, 'field cents: expected the type that `troupe types till` '
-                                                         'shows, found "5"'),
+        for data, said in [({"cents": "5", "lines": []}, 'field cents: expected the type that `troupe types` '
+                                                         'shows for till, found "5"'),
                            ({"lines": []}, "field cents: is missing"), ([], "expected a JSON object"),
                            ({"cents": 5, "lines": [{"sku": "a", "size": "S", "x": 1}]}, "field lines.x: Paid has no"),
                            ({"cents": 5, "lines": [{"sku": "a", "size": "M"}]}, "field lines.size: expected a value")]:

@@ -100,7 +100,7 @@ class OneNode(Calls, unittest.TestCase):
                         {"when": {"value.kind": 1}, **DEPOSIT, "metadata": {"from": "{{{id}}} {value.ref}"}}])
         text = '", "amount": 9, {id} \\ é'
         self.assertEqual([deliver(self.node, "pay", "m1", b"no JSON", headers={"X-Kind": "ping"}), self.pay("m2", 1),
-                          self.pay("m3", 2**53 + 1, kind=1, ref=text)], ["ignored", "parked", "accepted"])
+                          self.pay("m3", 2**53 + 1, kind=1.0, ref=text)], ["ignored", "parked", "accepted"])
         event = self.call("events", "account/a").lines[1]
         self.assertEqual((self.amounts(), event["data"]["ref"], event["metadata"], event["by"]),
                          ([2**53 + 1], text, {"from": "{m3} " + text}, "inlet:pay"))
@@ -108,6 +108,7 @@ class OneNode(Calls, unittest.TestCase):
     def test_a_refusal_is_final_and_changed_rules_double_nothing(self):
         self.add_inlet()
         self.assertEqual([self.pay("m1", 1, "c"), self.pay("m2", 2)], ["refused", "accepted"])
+        until(self, lambda: self.call("inlet", "status", "pay").answer["refused"] == 1)
         self.open("c")
         self.call("sweep", "--now")
         self.node.kill9()
@@ -198,6 +199,7 @@ class OneNode(Calls, unittest.TestCase):
         start_worker(self, self.node.url, suffix, MAPPERS[suffix].replace("FIELD", "other"))
         self.call("inlet", "redrive", "pay", "m3")
         self.assertEqual(self.pay("m1", 2**53 + 1, "A", other="b"), "parked")
+        self.call("inlet", "redrive", "pay", "--all", code=REFUSED)
         self.assertEqual([self.amounts(), self.amounts("b")], [[2**53 + 1], [3]])
 
     def test_a_mapper_in_python(self):
@@ -213,7 +215,10 @@ class OneNode(Calls, unittest.TestCase):
             self.assertIn(error, self.add_inlet({**DEPOSIT, **change}, code=USAGE).err)
         self.assertIn("webhook:standard", self.add_inlet(kind="slack", code=USAGE).err)
         self.assertIn('no line "other = SECRET"', self.add_inlet(name="other", code=UNAVAILABLE).err)
+        self.assertIn("by its number", self.add_inlet({"when": {"value.l[0]": 1}, **DEPOSIT}, code=USAGE).err)
         self.add_inlet({**DEPOSIT, "command": "{value.do}"})
+        self.call("delete", "account/b", "--why", "closed")
+        self.assertEqual(self.pay("m0", 1, "b", do="Deposit"), "parked")
         self.assertEqual(self.pay("m1", 1, do="$Delete"), "parked")
 
     def test_a_sender_needs_no_token_and_an_operator_the_inlets_permission(self):

@@ -5,6 +5,7 @@ The messages come from confluent-kafka, which `make interop-kafka` puts into PYT
 """
 import json
 import os
+import signal
 import unittest
 
 import kafka_outlets as base
@@ -134,6 +135,30 @@ class Inlets(base.OutletTest):
         self.wait_state("stopped", "created again")
         self.inlet("skip")
         self.expect(1, 2, 3, 4, 5)
+
+    def test_a_new_topic_is_noticed_without_a_new_connection(self):
+        self.begin()
+        self.add()
+        self.produce(1, 2)
+        self.wait_saved(2)
+        self.node.signal(signal.SIGSTOP)
+        base.broker.ask("delete", topic=self.topic)
+        base.broker.create(self.topic)
+        self.produce(3, 4, 5)
+        self.node.signal(signal.SIGCONT)
+        self.wait_state("stopped", "created again")
+        self.inlet("skip")
+        self.expect(1, 2, 3, 4, 5)
+
+    def test_dropped_messages_are_not_read_again(self):
+        self.begin()
+        self.produce(*[{"n": 1}] * 10_001)
+        self.add(rule=RULE.replace("{value}", "{value.none}"))
+        self.wait_state("stalled", "no more messages can be parked")
+        self.produce({"n": 2})
+        self.add(rule=RULE.replace("{value}", "{value.n}"))
+        self.inlet("drop", "--all")
+        self.expect(2)
 
     def test_a_restore_reads_the_lost_messages_again(self):
         self.begin()

@@ -111,7 +111,15 @@ static rt_err import_take_context(
 	if (tr_value_is_below_ms(cells[TR_COLUMN_TIME]) &&
 		tr_diagnostics_is_first(&run->report, TR_NOTICE_TIME)) {
 		tr_diagnostics_notice(&run->report, row->line,
-			"time: the digits below a millisecond are dropped" TR_NAMED_ONCE);
+			"time: the digits below a millisecond are dropped%s" TR_NAMED_ONCE,
+			run->options->import.in_time_order
+				? ", so within one the lines must be in order"
+				: "");
+	}
+	if (rt_bytes_has_suffix(out->id, ".0") &&
+		tr_diagnostics_is_first(&run->report, TR_NOTICE_ID)) {
+		tr_diagnostics_notice(&run->report, row->line,
+			"id: keeps its \".0\", which pandas adds to whole numbers" TR_NAMED_ONCE);
 	}
 	RT_TRY(import_in_column(
 		run, "metadata", tr_value_metadata(out->metadata, &run->metadata, &run->info)));
@@ -250,7 +258,8 @@ static bool import_passes_over(struct import_run *run, const struct tr_transfer_
 /* Makes one pass over the sorted events. Without `pass`, it only checks their sequence. */
 static enum tr_exit import_pass(struct import_run *run, const struct tr_transfer_options *pass)
 {
-	static const char *const phases[] = {"replaying", "comparing", "writing", "writing"};
+	static const char *const phases[] = {
+		"finishing", "replaying", "comparing", "writing", "writing"};
 	struct tr_transfer *transfer = pass != NULL ? tr_transfer_new(pass) : NULL;
 	struct pr_event event;
 	enum tr_exit code = TR_DONE;
@@ -384,6 +393,15 @@ static enum tr_exit import_replace(struct import_run *run)
 	return code == TR_DONE ? tr_replacement_run(&run->replacement) : code;
 }
 
+/* An interrupted run may have held any entity of the input, so all take commands again. */
+static enum tr_exit import_transfer_releases(struct import_run *run)
+{
+	const struct tr_transfer_counts counts = run->counts;
+	const enum tr_exit code = import_transfer(run, TR_TRANSFER_RELEASES, &run->replacement);
+	run->counts = counts;
+	return code;
+}
+
 static enum tr_exit import_write_all(struct import_run *run)
 {
 	const struct tr_options *options = run->options;
@@ -393,6 +411,9 @@ static enum tr_exit import_write_all(struct import_run *run)
 	} else if (code == TR_DONE) {
 		code = import_transfer(
 			run, options->dry_run ? TR_TRANSFER_COMPARES : TR_TRANSFER_WRITES, NULL);
+	}
+	if (code == TR_DONE && options->import.replace && !options->dry_run) {
+		code = import_transfer_releases(run);
 	}
 	if (code == TR_DONE && run->numbering == TR_RENUMBERED &&
 		run->counts.present + run->counts.refused > 0) {

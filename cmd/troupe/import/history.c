@@ -253,7 +253,8 @@ rt_err tr_history_order_by_time(struct tr_history *history, struct rt_errinfo *i
 	for (uint64_t count = 0;
 		err == RT_OK && (err = tr_history_next(history, &event, info)) == RT_OK; count++) {
 		/* The events of one command stay together, if the input says which these are. */
-		if (event.index == 0 || history->last->event.command_id.size == 0) {
+		if (event.index == 0 || history->last == NULL ||
+			history->last->event.command_id.size == 0) {
 			key[0] = __builtin_bswap64(history->latest_ms);
 			key[1] = __builtin_bswap64(history->latest_line);
 		}

@@ -35,6 +35,12 @@ static rt_err renames_check(
 			return rt_errinfo_set(info, RT_E_INVAL, "%s: %s: expected the new name%s",
 				section, old, may_drop ? ", or null to drop it" : "");
 		}
+		if (may_drop && json_is_string(name) && strcmp(section, "metadata") != 0 &&
+			strchr(json_string_value(name), '.') != NULL) {
+			return rt_errinfo_set(info, RT_E_INVAL,
+				"%s: %s: a field stays in its object, so give only its new name",
+				section, old);
+		}
 		if (may_drop && json_is_string(name) &&
 			renames_is_chained(entries, old, json_string_value(name))) {
 			return rt_errinfo_set(info, RT_E_INVAL,

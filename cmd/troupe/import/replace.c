@@ -71,7 +71,8 @@ static void replace_hear(void *arg, uint32_t index, const struct troupe_answer *
 	struct replace_round *round = arg;
 	struct replace_entity *entity = round->entities[index];
 	const char *type = rt_bytes_chars(entity->key), *id = type + strlen(type) + 1;
-	const bool retracts = entity->stage == REPLACE_ALLOWED;
+	const bool retracts = entity->stage == REPLACE_ALLOWED,
+		   is_gone = entity->stage == REPLACE_RETRACTED;
 	if (retracts ? answer->code == TROUPE_OK || answer->code == TROUPE_NOT_FOUND
 		     : answer->code == TROUPE_CONFLICT) {
 		entity->stage = REPLACE_RETRACTED;
@@ -90,8 +91,10 @@ static void replace_hear(void *arg, uint32_t index, const struct troupe_answer *
 		   answer->code == TROUPE_NOT_FOUND || answer->code == TROUPE_QUARANTINED) {
 		entity->stage = REPLACE_KEPT;
 		if (round->all->entities.count - round->all->count-- < TR_PROBLEMS_SHOWN) {
-			tr_diagnostics_notice(round->all->report, entity->line,
-				"%s/%s is not replaced: %s", type, id, answer->error);
+			tr_diagnostics_notice(round->all->report, entity->line, "%s/%s is %s: %s",
+				type, id,
+				is_gone ? "removed, and cannot be written again" : "not replaced",
+				answer->error);
 		}
 	} else if (round->code == TR_DONE) {
 		round->code =
@@ -150,6 +153,40 @@ static enum tr_exit replace_step(
 	return round.code;
 }
 
+static void replace_hear_hold(void *arg, uint32_t index, const struct troupe_answer *answer)
+{
+	enum tr_exit *code = arg;
+	(void)index;
+	if (*code == TR_DONE && answer->code != TROUPE_OK) {
+		*code = TR_FAIL(tr_exit_of(answer->code), "%s", answer->error);
+	}
+}
+
+/* Without a hold, a command would begin a new history once the sweep has freed the id. */
+static enum tr_exit replace_hold(const struct tr_replacement *all)
+{
+	const struct replace_entity *entity;
+	enum tr_exit code = TR_DONE;
+	size_t cursor = 0;
+	for (uint32_t count = ROUND_CALLS; count == ROUND_CALLS && code == TR_DONE;) {
+		struct tr_call_group group;
+		tr_call_group_begin(&group, replace_hear_hold, &code);
+		for (count = 0; count < ROUND_CALLS &&
+				(entity = ps_pid_table_next(&all->entities, &cursor)) != NULL;
+			count++) {
+			uint8_t page[128];
+			struct troupe_call call =
+				replace_call(&(struct replace_entity){.key = entity->key}, page);
+			call.payload =
+				entity->stage != REPLACE_KEPT ? AC_IMPORT_HOLD : AC_IMPORT_RELEASE;
+			call.payload_size = 1;
+			tr_call_group_send(&group, all->client, &call, count);
+		}
+		tr_call_group_end(&group);
+	}
+	return code;
+}
+
 /* For each type, leaves an entry in the audit log, and names the projections to rebuild. */
 static enum tr_exit replace_announce(const struct tr_replacement *all)
 {
@@ -168,7 +205,8 @@ static enum tr_exit replace_announce(const struct tr_replacement *all)
 		}
 		(void)json_object_set_new(types, call.type, json_true());
 		tr_projections_name_unforgetting(all->options, call.type);
-		if (!all->options->dry_run) {
+		code = tr_consumers_check_running(all->options, call.type);
+		if (code == TR_DONE && !all->options->dry_run) {
 			code = tr_client_call(all->options, all->client, &call, &answer);
 			troupe_answer_free(&answer);
 		}
@@ -190,7 +228,8 @@ enum tr_exit tr_replacement_run(struct tr_replacement *all)
 	if (code != TR_DONE || all->options->dry_run) {
 		return code;
 	}
-	code = replace_step(all, REPLACE_ALLOWED, &left);
+	code = replace_hold(all);
+	code = code == TR_DONE ? replace_step(all, REPLACE_ALLOWED, &left) : code;
 	uint64_t moved_ms = rt_clock_now_ms();
 	for (uint32_t in_vain = 0; code == TR_DONE && left > 0;) {
 		const uint64_t before = left;
@@ -203,6 +242,7 @@ enum tr_exit tr_replacement_run(struct tr_replacement *all)
 		}
 		uv_sleep(in_vain * 200);
 		code = tr_sweep_quietly(all->options, all->client);
+		code = code == TR_DONE ? replace_hold(all) : code; /* A leader may be new. */
 		code = code == TR_DONE ? replace_step(all, REPLACE_RETRACTED, &left) : code;
 		in_vain = left < before ? 0 : in_vain + 1;
 		moved_ms = left < before ? rt_clock_now_ms() : moved_ms;

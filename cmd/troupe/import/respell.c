@@ -94,6 +94,7 @@ static void respell_scalar(struct respelling *all, struct ac_form form, struct r
 static void respell_value(struct respelling *all, struct ac_form form,
 	const Troupe__Work__Shape *shape, struct rt_bytes value)
 {
+	const struct ac_form unknown = {0};
 	struct pr_json_parts parts = pr_json_parts_of(value);
 	const bool has_items =
 		form.field != NULL && form.kind == (parts.has_keys ? AC_FORM_MAP : AC_FORM_LIST);
@@ -109,7 +110,7 @@ static void respell_value(struct respelling *all, struct ac_form form,
 		const struct ac_form inner =
 			shape != NULL             ? ac_form_of(form.type,
 							    ac_shape_field(shape, respell_text(all, parts.key)))
-			: !has_items              ? (struct ac_form){0}
+			: !has_items              ? unknown
 			: i < form.field->n_tuple ? ac_form_of(form.type, form.field->tuple[i])
 						  : ac_form_item(form);
 		all->key = shape != NULL ? parts.key : all->key;

@@ -198,8 +198,9 @@ static bool transfer_compare(
 			"%s/%s --from %" PRIu64 "`%s",
 			stored.seq, column, piece->type, piece->id, stored.seq,
 			transfer->is.options->import.replace
-				? ""
-				: ". If that was imported by mistake, add --replace");
+				? piece->first_seq > 1 ? ". --replace needs the whole history" : ""
+				: ". If that was imported by mistake, import the whole history "
+				  "with --replace");
 		transfer_refuse(transfer, piece, stored.seq, why);
 	}
 	return piece->count < before;
@@ -276,7 +277,8 @@ static bool transfer_take_trial(struct tr_transfer *transfer, struct transfer_pi
 						   : tr_diagnostics_problem)(transfer->is.report,
 			seq >= piece->next_seq ? transfer_event_at(piece, seq).offset : 0,
 			"%s/%s: %s%s", piece->type, piece->id, answer->error,
-			strstr(answer->error, "with its zone") != NULL
+			strstr(answer->error, "with its zone") != NULL &&
+					transfer->is.options->import.data_time_zone == NULL
 				? "; --data-time-zone names a missing one"
 				: "");
 		piece->refused = true;
@@ -290,6 +292,11 @@ static bool transfer_take_trial(struct tr_transfer *transfer, struct transfer_pi
 static bool transfer_take(struct tr_transfer *transfer, struct transfer_piece *piece,
 	const struct troupe_answer *answer)
 {
+	if (transfer->is.mode == TR_TRANSFER_RELEASES) {
+		piece->is_new = answer->code == TROUPE_OK;
+		piece->count = piece->is_new ? 0 : piece->count;
+		return piece->is_new;
+	}
 	if (transfer->is.mode == TR_TRANSFER_TRIES) {
 		return transfer_take_trial(transfer, piece, answer);
 	}
@@ -335,6 +342,15 @@ static struct troupe_call transfer_call(
 	uint8_t *request = transfer->request;
 	const struct tr_options *options = transfer->is.options;
 	struct troupe_call call = {.type = piece->type, .id = piece->id};
+	if (transfer->is.mode == TR_TRANSFER_RELEASES) {
+		return (struct troupe_call){.kind = TROUPE_STATE,
+			.type = piece->type,
+			.id = piece->id,
+			.name = AC_IMPORT_COMMAND,
+			.payload = AC_IMPORT_RELEASE,
+			.payload_size = 1,
+			.expected = -1};
+	}
 	if (transfer->is.mode == TR_TRANSFER_TRIES) {
 		const struct pr_page page = {.position = rt_bytes_str(transfer->trial_name),
 			.next_seq = piece->first_seq,

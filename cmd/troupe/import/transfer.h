@@ -24,6 +24,7 @@ struct tr_transfer_counts {
 struct tr_transfer;
 
 enum tr_transfer_mode {
+	TR_TRANSFER_RELEASES, /* ends the holds of --replace */
 	TR_TRANSFER_TRIES, /* has the aggregates replay the events (actors/entity/import_trial.h) */
 	TR_TRANSFER_COMPARES,
 	TR_TRANSFER_WRITES,

@@ -329,7 +329,7 @@ static rt_err types_fail_fields(
 			is_unknown ? "%.*s has no such field" : "is missing, and %.*s requires it",
 			RT_BYTES_ARG(event->manifest));
 	} else {
-		pr_buffer_printf(&text, "expected %s that `troupe types %.*s` shows",
+		pr_buffer_printf(&text, "expected %s that `troupe types` shows for %.*s",
 			why->cause == AC_MISREAD_VALUE ? "a value of the enum" : "the type",
 			RT_BYTES_ARG(event->type));
 		types_add_found(event->payload, why->path, &text);
@@ -413,6 +413,26 @@ rt_err tr_types_encode(struct tr_types *types, struct pr_event *event, struct rt
 
 /* ---- comparing ---- */
 
+/* The hash of an object with an integer beyond 64 bits counts all its numbers as doubles. This one
+ * covers their digits. */
+static uint64_t types_hash_long_integers(struct rt_bytes json)
+{
+	uint64_t sum = 0;
+	for (size_t at = 0, digits = 0; at < json.size; at++) {
+		const uint8_t next = json.data[at];
+		if (next >= '0' && next <= '9') {
+			digits++;
+			continue;
+		}
+		if (digits > 15 && digits < at && json.data[at - digits - 1] != '.') {
+			sum += rt_hash(json.data + at - digits, digits);
+		}
+		digits = 0;
+		at = next == '"' ? pr_json_string_end(json, at) : at;
+	}
+	return sum;
+}
+
 /* Returns a hash that does not depend on how the value is written, or 0 if the value is malformed.
  * `message` is NULL for JSON. */
 static uint64_t types_hash(const ProtobufCMessageDescriptor *message, struct rt_bytes value)
@@ -423,7 +443,9 @@ static uint64_t types_hash(const ProtobufCMessageDescriptor *message, struct rt_
 	uint64_t hash = 0;
 	rt_arena_init(&arena, 0, 0);
 	if (message == NULL) {
-		hash = pr_json_take_object(&arena, &value, &hash, &info) == RT_OK ? hash : 0;
+		hash = pr_json_take_object(&arena, &value, &hash, &info) == RT_OK
+			       ? hash + types_hash_long_integers(value)
+			       : 0;
 	} else if (pr_json_print(message, value, &printed, &info) == RT_OK) {
 		hash = rt_hash(printed.data, printed.size);
 	}

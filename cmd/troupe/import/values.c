@@ -314,6 +314,9 @@ static bool value_listed_tags(struct rt_bytes list, struct pr_buffer *out)
 			at += quoted && list.data[at] == '\\' && at + 1 < list.size;
 			tag[size++] = list.data[at];
 		}
+		if (rt_bytes_is(rt_bytes_of(tag, size), "NULL") && list.data[at - 1] != '"') {
+			continue; /* PostgreSQL's array_agg gives this for a row without tags. */
+		}
 		if (quoted || size == sizeof(tag) ||
 			!value_add_tag(out, rt_text_trim(rt_bytes_of(tag, size)), &count)) {
 			return false;

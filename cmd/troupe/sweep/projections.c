@@ -283,6 +283,28 @@ void tr_consumers_drop_read_ahead(const struct tr_options *options)
 	json_decref(tr_client_try(options, &call));
 }
 
+enum tr_exit tr_consumers_check_running(const struct tr_options *options, const char *type)
+{
+	const struct troupe_call call =
+		tr_json_call(TROUPE_QUERY, AC_CONSUMERS_TYPE, "all", "List", rt_bytes_str("{}"));
+	json_t *listing, *one;
+	enum tr_exit code = tr_client_fetch(options, NULL, &call, &listing);
+	size_t i;
+	json_array_foreach(json_object_get(listing, "consumers"), i, one)
+	{
+		if (!cmd_text_is(one, "state", "running") && projection_follows(one, type) &&
+			(!cmd_text_is(one, "kind", "projection") ||
+				cmd_text_is(one, "database", "subscription"))) {
+			code = TR_FAIL(TR_UNAVAILABLE,
+				"%s must see the deletions, but its state is \"%s\"; see `troupe "
+				"consumer list`",
+				cmd_text_of(one, "name"), cmd_text_of(one, "state"));
+		}
+	}
+	json_decref(listing);
+	return code;
+}
+
 void tr_consumers_name_inlets(const struct tr_options *options)
 {
 	const struct troupe_call call =
@@ -291,6 +313,11 @@ void tr_consumers_name_inlets(const struct tr_options *options)
 	size_t i;
 	json_array_foreach(json_object_get(listing, "inlets"), i, one)
 	{
+		if (strncmp(cmd_text_of(json_object_get(one, "inlet"), "from"), "kafka", 5) == 0) {
+			tr_terminal_error("the topics of inlet %s may have the old values; repeat "
+					  "this after a restore, which reads them again",
+				cmd_text_of(one, "name"));
+		}
 		if (cmd_count_of(one, "parked") > 0) {
 			tr_terminal_error("inlet %s has parked messages, which may have the old "
 					  "values; see `troupe inlet parked %s --json`",

@@ -202,7 +202,7 @@ static void sweeping_take_result(struct sweeping *sweeping, const Troupe__Sweeps
 	for (size_t i = 0; i < COUNT_LINES; i++) {
 		*counts_field(&sweeping->counts, i) += *counts_field(shard->counts, i);
 	}
-	if (shard->counts->spared > 0) {
+	if (shard->counts->spared > 0 && !sweeping->options->import.replace) {
 		tr_terminal_error("%s", shard->spared_why);
 		if (shard->counts->spared > 1) {
 			tr_terminal_error("shard %u has %" PRIu64 " more such problems",

@@ -93,7 +93,9 @@ bool tr_consumers_reread(const struct tr_options *options);
 /* Like tr_consumers_reread, makes the cluster drop the events that it has read ahead, but does not
  * wait: a sweep has already waited for the consumers that have a delivery in flight. */
 void tr_consumers_drop_read_ahead(const struct tr_options *options);
-/* Names the inlets with parked messages, which no erasure changes. */
+/* Fails if a consumer of the type does not run, and sweeps would wait for it. */
+enum tr_exit tr_consumers_check_running(const struct tr_options *options, const char *type);
+/* Names the inlets with a topic or parked messages, which no erasure changes. */
 void tr_consumers_name_inlets(const struct tr_options *options);
 
 #endif

@@ -193,7 +193,10 @@ static bool inlet_item_take_answer(struct td_inlet *inlet, struct td_inlet_batch
 	struct td_inlet_item *item, struct rt_errinfo *info)
 {
 	const struct pr_answer *out = &item->call.out;
-	const uint32_t code = out->code;
+	/* An import that replaces the entity may bring it back. */
+	const bool is_deleted = out->code == TROUPE__CODE__CODE_REFUSED && !out->repeated &&
+				rt_bytes_has_prefix(out->error, "the entity was deleted");
+	const uint32_t code = is_deleted ? TROUPE__CODE__CODE_NOT_FOUND : out->code;
 	const bool is_decided = code == TROUPE__CODE__CODE_OK || code == TROUPE__CODE__CODE_REFUSED;
 	const bool is_unfit =
 		code == TROUPE__CODE__CODE_BAD_REQUEST || code == TROUPE__CODE__CODE_TOO_LARGE ||
@@ -210,10 +213,7 @@ static bool inlet_item_take_answer(struct td_inlet *inlet, struct td_inlet_batch
 		item->looked++;
 	} else if (item->stage == TD_STAGE_PIN && code == TROUPE__CODE__CODE_BAD_REQUEST &&
 		   !batch->is_redrive) {
-		td_inlet_item_park(batch, item,
-			rt_bytes_str(
-				"the mapper has earlier chosen another entity, where the message "
-				"may have taken effect; redrive it only if it has not"));
+		td_inlet_item_park(batch, item, rt_bytes_str(AC_INLET_PINNED));
 	} else if (item->stage == TD_STAGE_PIN &&
 		   (is_decided || code == TROUPE__CODE__CODE_BAD_REQUEST)) {
 		item->stage = TD_STAGE_SEND;
@@ -256,7 +256,7 @@ static rt_err inlet_batch_call(struct td_inlet *inlet, struct td_inlet_batch *ba
 		} else if (is_due && item->has_failed) {
 			/* Preparing it again would grow the arena for as long as no worker runs. */
 			struct pr_call in = item->call.in;
-			in.command_id = in.made ? (struct rt_bytes){0} : in.command_id;
+			in.command_id.size = in.made ? 0 : in.command_id.size;
 			ac_call_clear(&item->call);
 			item->call = (struct ac_call){.in = in};
 			item->is_called = true;
@@ -318,6 +318,7 @@ static rt_err inlet_batch_park(
 		items[ask.n_parked++] = &batch->items[i];
 	}
 	const size_t count = ask.n_parked;
+	inlet->has_parked = true;
 	RT_TRY(td_inlet_save(inlet, &ask, info));
 	for (size_t i = 0; i < count; i++) {
 		inlet_item_end(inlet, items[i], "parked");

@@ -130,6 +130,7 @@ static void inlets_describe(const struct td_inlets *inlets, const Troupe__Inlets
 	const uint64_t now_ms = rt_clock_wall_ms(), oldest_ms = inlet->oldest_ms;
 	out->done = atomic_exchange(&inlet->done, 0);
 	out->rejected = atomic_exchange(&inlet->rejected, 0);
+	out->refused = atomic_exchange(&inlet->refused, 0);
 	out->lag_events = inlet->lag;
 	out->lag_ms = oldest_ms != 0 && oldest_ms < now_ms ? now_ms - oldest_ms : 0;
 	uv_mutex_lock(&inlet->thread.lock);
@@ -252,6 +253,7 @@ void td_inlets_status(struct td_inlets *inlets, struct pr_buffer *fields)
 		pr_json_text(fields, PR_FIELD(error), one->error);
 		pr_json_uint(fields, PR_FIELD(done), one->done);
 		pr_json_uint(fields, PR_FIELD(rejected), one->rejected);
+		pr_json_uint(fields, PR_FIELD(refused), one->refused);
 		pr_json_uint(fields, PR_FIELD(lagEvents), one->lag_events);
 		pr_json_uint(fields, PR_FIELD(lagMs), one->lag_ms);
 		pr_json_uint(fields, PR_FIELD(parked), one->parked);

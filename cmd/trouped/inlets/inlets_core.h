@@ -39,7 +39,7 @@ struct td_inlet {
 	/* They never change: other settings get another td_inlet. `paused` is always false here. */
 	Troupe__Inlets__Inlet *settings;
 	_Atomic bool is_paused, redrives, has_ended;
-	_Atomic uint64_t done, rejected, lag, oldest_ms;
+	_Atomic uint64_t done, rejected, refused, lag, oldest_ms;
 
 	struct rt_background thread; /* Its lock guards the next three fields. */
 	struct ac_calls received;
@@ -49,6 +49,7 @@ struct td_inlet {
 	/* The inlet's thread owns the rest. */
 	struct td_inlet_client outcomes;
 	uint64_t begun_ms;
+	bool has_parked;                /* since the position was saved */
 	uint64_t causes[SH_SHARDS_MAX]; /* the newest record of its commands in each shard */
 };
 
@@ -125,7 +126,10 @@ struct td_inlet_source {
 	struct td_inlet_client kafka;
 	Troupe__Inlets__Partition *partitions; /* how far each has been read */
 	uint64_t *ends;
-	uint64_t checked_ms, saved_ms;
+	uint64_t checked_ms, saved_ms, probed_ms;
+	/* No record below a partition's mark has a timestamp from mark_ms on. */
+	uint64_t *marks, mark_ms;
+	uint64_t newest_ms; /* of the connection and the records that were read */
 	bool is_saved, skips, has_read;
 };
 /* Connects at the stored position, or checks the topic now and then. This function and the next

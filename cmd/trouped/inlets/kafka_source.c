@@ -13,6 +13,7 @@
 #define PARTITIONS_MAX 4096u
 #define POLL_MS        100
 #define SAVE_MS        1000u
+#define PROBE_MS       400u /* less than librdkafka waits after a failed fetch */
 #define CHECK_MS       5000u
 
 /* ---- the position ---- */
@@ -27,10 +28,11 @@ static rt_err inlet_source_save(
 		position.n_partitions++) {
 		pointers[position.n_partitions] = &source->partitions[position.n_partitions];
 	}
-	position.skips = inlet->settings->skips;
+	position.skips = inlet->settings->skips - (source->skips && !source->has_read);
 	ask.position = &position;
 	RT_TRY(td_inlet_save(inlet, &ask, info));
-	source->is_saved = true;
+	inlet->has_parked = false;
+	source->is_saved = position.skips == inlet->settings->skips;
 	source->saved_ms = rt_clock_now_ms();
 	return RT_OK;
 }
@@ -75,7 +77,6 @@ static rt_err inlet_source_resume(const struct td_inlet *inlet, struct td_inlet_
 	const Troupe__Inlets__Position *stored, const uint64_t *firsts, struct rt_errinfo *info)
 {
 	source->skips = stored->skips != inlet->settings->skips;
-	source->is_saved = !source->skips;
 	for (uint32_t i = 0; i < source->kafka.partitions; i++) {
 		Troupe__Inlets__Partition *partition = &source->partitions[i];
 		if (i < stored->n_partitions) {
@@ -109,7 +110,8 @@ static rt_err inlet_source_place(struct td_inlet *inlet, struct td_inlet_source 
 	RT_TRY(inlet_source_find(kafka, RD_KAFKA_OFFSET_BEGINNING, firsts, info));
 	RT_TRY(inlet_source_find(kafka, RD_KAFKA_OFFSET_END, source->ends, info));
 	if (stored != NULL) {
-		return inlet_source_resume(inlet, source, stored, firsts, info);
+		RT_TRY(inlet_source_resume(inlet, source, stored, firsts, info));
+		return inlet_source_save(inlet, source, info); /* It fails if too much is parked. */
 	}
 	if (strcmp(inlet->settings->start, "now") == 0 ||
 		rt_instant_parse(inlet->settings->start, &start_ms)) {
@@ -120,6 +122,31 @@ static rt_err inlet_source_place(struct td_inlet *inlet, struct td_inlet_source 
 		source->partitions[i].next = firsts[i];
 	}
 	return inlet_source_save(inlet, source, info);
+}
+
+/* librdkafka goes on at the same offsets in a topic that is created again. Such a topic has newer
+ * timestamps at offsets that were read. Returns RT_E_AGAIN then, for a new connection to find out. */
+static rt_err inlet_source_probe(struct td_inlet_source *source, struct rt_errinfo *info)
+{
+	uint64_t found[PARTITIONS_MAX];
+	memset(found, 0xff, sizeof(found));
+	RT_TRY(inlet_source_find(&source->kafka, (int64_t)source->mark_ms, found, info));
+	for (uint32_t i = 0; i < source->kafka.partitions; i++) {
+		RT_TRY(found[i] < source->marks[i] ? RT_E_AGAIN : RT_OK);
+	}
+	/* The marks are asked for, since the inlet does not see all records and their timestamps. */
+	bool lacks_mark = false;
+	for (uint32_t i = 0; i < source->kafka.partitions; i++) {
+		found[i] = source->partitions[i].next;
+		lacks_mark |= source->marks[i] == 0 && found[i] > 0;
+	}
+	if (lacks_mark) {
+		source->mark_ms = source->newest_ms + 1;
+		RT_TRY(inlet_source_find(&source->kafka, (int64_t)source->mark_ms, found, info));
+		memcpy(source->marks, found, source->kafka.partitions * sizeof(*found));
+	}
+	source->probed_ms = rt_clock_now_ms();
+	return RT_OK;
 }
 
 /* ---- connecting ---- */
@@ -155,6 +182,8 @@ static rt_err inlet_source_open(
 	}
 	(void)td_kafka.poll_set_consumer(source->kafka.client);
 	source->ends = RT_MUST(calloc(count, sizeof(*source->ends)));
+	source->marks = RT_MUST(calloc(count, sizeof(*source->marks)));
+	source->mark_ms = source->newest_ms = rt_clock_wall_ms();
 	source->partitions = RT_MUST(calloc(count, sizeof(*source->partitions)));
 	for (uint32_t i = 0; i < count; i++) {
 		troupe__inlets__partition__init(&source->partitions[i]);
@@ -163,7 +192,8 @@ static rt_err inlet_source_open(
 	const rt_err err = inlet_source_place(inlet, source, listing->inlets[0]->position, info);
 	troupe__inlets__listing__free_unpacked(listing, NULL);
 	source->saved_ms = source->checked_ms = rt_clock_now_ms();
-	return err == RT_OK ? inlet_source_assign(source, info) : err;
+	RT_TRY(err == RT_OK ? inlet_source_probe(source, info) : err);
+	return inlet_source_assign(source, info);
 }
 
 void td_inlet_source_close(struct td_inlet_source *source)
@@ -171,6 +201,7 @@ void td_inlet_source_close(struct td_inlet_source *source)
 	td_inlet_client_close(&source->kafka);
 	free(source->partitions);
 	free(source->ends);
+	free(source->marks);
 	*source = (struct td_inlet_source){0};
 }
 
@@ -284,6 +315,8 @@ static rt_err inlet_source_take(struct td_inlet *inlet, struct td_inlet_source *
 		if (!is_end) {
 			partition->last = offset;
 			partition->last_ms = time_ms;
+			source->newest_ms =
+				time_ms > source->newest_ms ? time_ms : source->newest_ms;
 			(void)td_inlet_batch_add(
 				inlet, batch, inlet_source_message(record, time_ms, &batch->arena));
 		}
@@ -301,6 +334,7 @@ static rt_err inlet_source_begin_again(
 		source->partitions[i].next = source->ends[i];
 		source->partitions[i].last_ms = 0;
 	}
+	source->skips = false;
 	RT_TRY(inlet_source_save(inlet, source, info));
 	return RT_E_AGAIN;
 }
@@ -310,7 +344,9 @@ rt_err td_inlet_source_read(struct td_inlet *inlet, struct td_inlet_source *sour
 {
 	rd_kafka_message_t *record;
 	rt_err err = RT_OK;
-	if (!source->is_saved && rt_clock_now_ms() >= source->saved_ms + SAVE_MS) {
+	if (!source->is_saved &&
+		(inlet->has_parked || rt_clock_now_ms() >= source->saved_ms + SAVE_MS)) {
+		RT_TRY(inlet_source_probe(source, info));
 		RT_TRY(inlet_source_save(inlet, source, info));
 	}
 	while (err == RT_OK && !inlet->is_paused && batch->count < TD_INLET_BATCH &&
@@ -319,6 +355,9 @@ rt_err td_inlet_source_read(struct td_inlet *inlet, struct td_inlet_source *sour
 			 source->kafka.client, batch->count == 0 ? POLL_MS : 0)) != NULL) {
 		err = inlet_source_take(inlet, source, batch, record, info);
 		td_kafka.message_destroy(record);
+	}
+	if (err == RT_OK && batch->count > 0 && rt_clock_now_ms() >= source->probed_ms + PROBE_MS) {
+		return inlet_source_probe(source, info);
 	}
 	return err == RT_E_CORRUPT && source->skips ? inlet_source_begin_again(inlet, source, info)
 						    : err;

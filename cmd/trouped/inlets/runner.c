@@ -49,6 +49,19 @@ static rt_err inlet_runner_finish(struct inlet_runner *runner, struct td_inlet_b
 	return err;
 }
 
+/* The log has neither the entity nor the reason, because no erasure reaches it. */
+static void inlet_runner_count(struct td_inlet *inlet, const struct td_inlet_item *item)
+{
+	inlet->done += item->stage == TD_STAGE_DONE;
+	if (item->stage == TD_STAGE_DONE && strcmp(item->outcome, "refused") == 0) {
+		inlet->refused++;
+		if (item->request != NULL) {
+			rt_log(RT_LOG_INFO, "inlet", "%s: the command of %s was refused",
+				inlet->name, item->message->id);
+		}
+	}
+}
+
 /* ---- redrives ---- */
 
 /* Handles one page of the messages that wait for their redrive. Returns true if it has removed or
@@ -170,7 +183,7 @@ static void inlet_runner_receive(struct inlet_runner *runner)
 		inlet_runner_note(runner, err);
 	}
 	for (size_t i = 0; i < batch->count; i++) {
-		inlet->done += batch->items[i].stage == TD_STAGE_DONE;
+		inlet_runner_count(inlet, &batch->items[i]);
 		inlet_runner_respond(batch->items[i].request, &batch->items[i]);
 	}
 	td_inlet_batch_clear(batch);
@@ -215,7 +228,9 @@ static int64_t inlet_runner_consume(struct inlet_runner *runner)
 		inlet_runner_note(runner, err == RT_E_AGAIN ? RT_OK : err);
 	}
 	if (err == RT_OK) {
-		inlet->done += batch->count;
+		for (size_t i = 0; i < batch->count; i++) {
+			inlet_runner_count(inlet, &batch->items[i]);
+		}
 		td_inlet_batch_clear(batch);
 	}
 	return is_paused || (err != RT_OK && err != RT_E_AGAIN) ? RETRY_MS : 0;

@@ -207,6 +207,7 @@ static const struct family families[] = {
 	{FAMILY("inlet_lag_seconds", inlets, lagMs,
 		"Age of the oldest message that it has read and not handled.")},
 	{FAMILY("inlet_parked_messages", inlets, parked, "Messages that became no command.")},
+	{FAMILY("inlet_refused_total", inlets, refused, "Messages whose command was refused.")},
 	{FAMILY("inlet_rejected_total", inlets, rejected, "Requests without a valid signature.")},
 	{FAMILY("inlet_messages_total", inlets, done,
 		"Messages that it has handled since shard 0 last changed leader.")},

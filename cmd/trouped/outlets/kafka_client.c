@@ -35,6 +35,8 @@ static const struct kafka_setting consumer_settings[] = {{"enable.auto.commit", 
 	{"isolation.level", "read_committed"},
 	/* An inlet must not pass over messages that the topic has lost. */
 	{"auto.offset.reset", "error"}, {"enable.partition.eof", "true"}, {"check.crcs", "true"},
+	/* Requests for offsets wait behind a fetch. */
+	{"fetch.wait.max.ms", "25"},
 	/* A full queue stops the fetching for up to a second, so it must last that long. */
 	{"queued.min.messages", "200000"}, {"queued.max.messages.kbytes", "32768"}, {NULL, NULL}};
 static const struct kafka_setting shared_settings[] = {{"client.id", "troupe"},

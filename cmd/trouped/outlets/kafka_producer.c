@@ -159,10 +159,11 @@ static rt_err producer_load_position(struct td_kafka_producer *producer, struct 
 		uint64_t offsets[GROUP_SHARDS] = {0};
 		uint32_t marks[GROUP_SHARDS] = {0};
 		const uint32_t count = producer_group(producer, &position, first, group);
-		RT_TRY(producer_read_group(producer, secrets, group, &text, info));
+		const rt_err err = producer_read_group(producer, secrets, group, &text, info);
 		const bool valid = text == NULL || text[0] == '\0' ||
 				   pr_position_parse_marked(text, offsets, marks, count);
 		free(text);
+		RT_TRY(err);
 		if (!valid) {
 			return rt_errinfo_set(info, RT_E_PROTO,
 				"another program has changed the offset of the consumer group %s; "

@@ -16,7 +16,8 @@ export interface InletMessage<Value = Json> {
   text?: string;
   base64?: string;
   headers: Record<string, string>;
-  timeMs: number;
+  /** The timestamp of a Kafka record. */
+  timeMs?: number;
 }
 
 /** What an outlet gives its mapper: an event as `troupe feed` prints it. `Data` is not checked at run time. */

@@ -77,7 +77,7 @@ static void roles_are_what_the_manual_says(void **unused)
 	(void)unused;
 	assert_role("read", "query events feed view");
 	assert_role("write", "command query events feed view");
-	assert_role("operate", "projection process status cluster audit timers");
+	assert_role("operate", "projection process status cluster audit timers inlet");
 	assert_role("effects", "gate effects");
 	assert_role("view-node", "query events feed view status gate");
 	assert_role("effect of-a-later-release", "");
