@@ -99,6 +99,11 @@ class Values(Importing):
 
 
 class WithWorkers(Importing):
+    def call(self, *words, code=DONE):
+        result = run_troupe(*words, url=self.node.url)
+        self.assertEqual(result.code, code, result.out + result.err)
+        return result
+
     def serve(self, *parts, **more):
         os.environ["TROUPED"] = trouped()
         self.node = self.enterContext(TestNode(*parts, **more))

@@ -26,9 +26,9 @@ def public(event):
 
 
 class Shapes(Calls, unittest.TestCase):
-    def setUp(self):
+    def setUp(self, *parts):
         os.environ["TROUPED"] = trouped()
-        self.node = self.enterContext(TestNode(Order, public, options=[*LOOPBACK, "--examples", "yes"]))
+        self.node = self.enterContext(TestNode(*parts, options=[*LOOPBACK, "--examples", "yes"]))
 
     def call(self, *words, code=DONE, stdin=None):
         result = run_troupe(*words, url=self.node.url, stdin=stdin)
@@ -68,6 +68,7 @@ class Shapes(Calls, unittest.TestCase):
         self.assertEqual(names(until(self, lambda: hook.accepted)), ["a/3"])
 
     def test_personal_fields_can_be_left_out(self):
+        self.setUp(Order)
         data = {"customer": "c", "address": "secret", "lines": [{"sku": "s", "engraving": "secret"}]}
         hook = self.publish([{"type": "order", "id": "o", "event": "Placed", "timeMs": THEN, "data": data,
                               "metadata": {"m": "secret", "n": "1"}, "tags": ["to:secret"]}], "--without-personal")
@@ -76,6 +77,7 @@ class Shapes(Calls, unittest.TestCase):
         self.assertNotIn("secret", str(event))
 
     def test_a_mapper_decides_what_is_published(self):
+        self.setUp(public)
         hook = self.publish([{**each, "metadata": {"user": "ann"}} for each in account("a", 4)], "--mapper", "public")
         self.assertIn("not the third", self.wait_state("out", "stopped")["error"])
         self.outlet("skip", "out")

@@ -26,12 +26,12 @@ RULES = """[{"when": {"value": 1}, "entity": "account/{key}", "command": "Open"}
 
 
 class Faults(cluster.ClusterTest):
-    def status(self):
+    def inlet(self):
         found = run_troupe("inlet", "status", "in", "--timeout", "3", url=self.url)
         return found.answer if found.code == 0 else {}
 
     def saved(self):
-        return sum(one["next"] for one in (self.status().get("position") or {}).get("partitions", []))
+        return sum(one["next"] for one in (self.inlet().get("position") or {}).get("partitions", []))
 
     def has_reached(self, seq):
         found = run_troupe("query", "account/k0", "Balance", "--timeout", "3", url=self.url)
@@ -63,7 +63,7 @@ class Faults(cluster.ClusterTest):
             until(self, lambda: self.saved() == last * KEYS, 300)
             until(self, lambda: all(len(one.isrs) == 3
                                     for one in admin.list_topics("in").topics["in"].partitions.values()), 120)
-            print(f"{type(victim).__name__} killed: {last * KEYS} handled, on {self.status().get('node')}", flush=True)
+            print(f"{type(victim).__name__} killed: {last * KEYS} handled, on {self.inlet().get('node')}", flush=True)
         got = collections.defaultdict(list)
         for event in feed(troupe(), self.url):
             got[event["id"]].append(event["data"].get("amount", 1))
