@@ -21,8 +21,9 @@ from node import Node, end_cleanly
 from outlet import call
 
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path.append(ROOT + "/tests/interop")
+sys.path += [ROOT + "/tests/interop", ROOT + "/tests/client"]
 from kafka_broker import Broker  # noqa: E402
+from troupe_client import RetryingClient  # noqa: E402
 
 RULE = '{"entity": "account/{key}", "command": "Deposit", "data": {"amount": "{value.cents}"}}'
 PRODUCER = """
@@ -51,12 +52,13 @@ def consume(node: Node, name: str, source: str, count: int, how: list[str]) -> f
     """Returns the messages per second."""
     call(node, "inlet", "add", name, "--from", source, "--force", *how)
     seen: dict[int, float] = {}  # when each count was first reported
-    while count not in seen:
-        found = json.loads(call(node, "inlet", "status", name))
-        if found["parked"] or found["error"]:
-            raise RuntimeError(f"the inlet has failed: {found}")
-        seen.setdefault(found["done"], time.monotonic())
-        time.sleep(0.1)
+    with RetryingClient(node.url) as client:
+        while count not in seen:
+            found, = client.query("$inlets", name, "List", {}).payload["inlets"]
+            if found["parked"] or found["error"]:
+                raise RuntimeError(f"the inlet has failed: {found}")
+            seen.setdefault(found["done"], time.monotonic())
+            time.sleep(0.1)
     call(node, "inlet", "remove", name)
     first = min(seen.keys() - {0})
     return (count - first) / (seen[count] - seen[first] or 1)

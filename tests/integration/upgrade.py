@@ -153,7 +153,7 @@ class Gate(cluster.ClusterTest):
         printed = run_troupe("--version").out
         for member in self.wait_status(lambda status: len(status["nodes"]) == 2, "two members")["nodes"]:
             self.assertIn("%(version)s (commit %(commit)s, store format %(storeFormat)d)" % member, printed)
-        self.assertIn(MISMATCH.replace("0.8.0", "0.19.0"),
+        self.assertIn(MISMATCH.replace("0.8.0", "0.22.0"),
                       str(self.send("cluster/cluster", "Join", {"key": "old"}, code=REFUSED)))
         self.call("cluster", "upgrade")
 

@@ -130,7 +130,7 @@ struct td_inlet_source {
 	/* No record below a partition's mark has a timestamp from mark_ms on. */
 	uint64_t *marks, mark_ms;
 	uint64_t newest_ms; /* of the connection and the records that were read */
-	bool is_saved, skips, has_read;
+	bool is_saved, skips, has_read, has_waited;
 };
 /* Connects at the stored position, or checks the topic now and then. This function and the next
  * return RT_E_CORRUPT if the topic has lost messages, and RT_E_AGAIN if it has only changed. After

@@ -356,7 +356,11 @@ rt_err td_inlet_source_read(struct td_inlet *inlet, struct td_inlet_source *sour
 		err = inlet_source_take(inlet, source, batch, record, info);
 		td_kafka.message_destroy(record);
 	}
-	if (err == RT_OK && batch->count > 0 && rt_clock_now_ms() >= source->probed_ms + PROBE_MS) {
+	/* While the records come without a pause, the probe before each save is enough. */
+	source->has_waited |= batch->count < TD_INLET_BATCH;
+	if (err == RT_OK && batch->count > 0 && source->has_waited &&
+		rt_clock_now_ms() >= source->probed_ms + PROBE_MS) {
+		source->has_waited = false;
 		return inlet_source_probe(source, info);
 	}
 	return err == RT_E_CORRUPT && source->skips ? inlet_source_begin_again(inlet, source, info)
