@@ -18,7 +18,8 @@ struct inlet_row_history {
 struct inlets_search {
 	const uint64_t *last;
 	uint32_t shard_count;
-	bool is_torn; /* a record of an inlet has lost a cause */
+	bool is_torn;     /* a record of an inlet has lost a cause */
+	bool lacks_shard; /* A sweep may have removed the causes in it, so all records count as torn. */
 	struct ps_pid_table rows;
 };
 
@@ -35,7 +36,7 @@ static void inlets_search_take_row(struct inlets_search *search, const struct ps
 		key, sizeof(key), "%.*s|%.*s", RT_BYTES_ARG(timer->pid), RT_BYTES_ARG(timer->name));
 	struct inlet_row_history *row = ps_pid_table_put(&search->rows, rt_bytes_str(key));
 	const bool is_position = rt_bytes_is(timer->name, "position"), is_set = timer->due_ms != 0;
-	row->is_undone = search->is_torn && is_position == is_set;
+	row->is_undone = (search->is_torn || search->lacks_shard) && is_position == is_set;
 	if (!row->is_undone) {
 		rt_bytes_free(row->packed);
 		row->packed = is_set ? inlets_search_pack(timer) : (struct rt_bytes){0};
@@ -82,8 +83,7 @@ rt_err sh_inlets_recover(struct ps_store *store, const uint64_t *last, struct rt
 		.rows.entry_size = sizeof(struct inlet_row_history)};
 	const struct inlet_row_history *row;
 	for (uint32_t shard = 0; shard < search.shard_count; shard++) {
-		search.is_torn |=
-			last[shard] == 0; /* A sweep may have removed the causes in a lost shard. */
+		search.lacks_shard |= last[shard] == 0;
 	}
 	const uint64_t first = ps_store_first_offset(store, AC_INLETS_SHARD);
 	const rt_err err =

@@ -376,6 +376,15 @@ static void import_print(const struct import_run *run, const struct tr_transfer_
 	(void)tr_print_line(&line);
 }
 
+/* An interrupted run may have held any entity of the input, so all take commands again. */
+static enum tr_exit import_transfer_releases(struct import_run *run)
+{
+	const struct tr_transfer_counts counts = run->counts;
+	const enum tr_exit code = import_transfer(run, TR_TRANSFER_RELEASES, &run->replacement);
+	run->counts = counts;
+	return code;
+}
+
 static enum tr_exit import_replace(struct import_run *run)
 {
 	const struct tr_options *options = run->options;
@@ -390,16 +399,10 @@ static enum tr_exit import_replace(struct import_run *run)
 		code = code == TR_DONE ? import_end_phase(run) : code;
 	}
 	run->counts.written = 0;
-	return code == TR_DONE ? tr_replacement_run(&run->replacement) : code;
-}
-
-/* An interrupted run may have held any entity of the input, so all take commands again. */
-static enum tr_exit import_transfer_releases(struct import_run *run)
-{
-	const struct tr_transfer_counts counts = run->counts;
-	const enum tr_exit code = import_transfer(run, TR_TRANSFER_RELEASES, &run->replacement);
-	run->counts = counts;
-	return code;
+	if (code != TR_DONE && !options->dry_run) {
+		(void)import_transfer_releases(run);
+	}
+	return code == TR_DONE && !options->dry_run ? tr_replacement_run(&run->replacement) : code;
 }
 
 static enum tr_exit import_write_all(struct import_run *run)

@@ -16,6 +16,9 @@ static bool renames_is_chained(json_t *entries, const char *old, const char *nam
 		(later = json_object_iter_next(entries, later)) != NULL;) {
 		const char *path = json_object_iter_key(later);
 		is |= strncmp(path, old, size) == 0 && strcmp(path + size, name) == 0;
+		if (cmd_text_is(entries, path, old + size)) {
+			break; /* Two fields are swapped by way of a third name. */
+		}
 	}
 	return is;
 }
@@ -44,7 +47,8 @@ static rt_err renames_check(
 		if (may_drop && json_is_string(name) &&
 			renames_is_chained(entries, old, json_string_value(name))) {
 			return rt_errinfo_set(info, RT_E_INVAL,
-				"%s: entries apply in turn, so put that of %s before that of %s",
+				"%s: entries apply in turn, so put that of %s before that of %s; a "
+				"swap needs a third name",
 				section, json_string_value(name), old);
 		}
 	}

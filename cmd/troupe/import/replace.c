@@ -168,7 +168,8 @@ static enum tr_exit replace_hold(const struct tr_replacement *all)
 	const struct replace_entity *entity;
 	enum tr_exit code = TR_DONE;
 	size_t cursor = 0;
-	for (uint32_t count = ROUND_CALLS; count == ROUND_CALLS && code == TR_DONE;) {
+	for (uint32_t count = ROUND_CALLS;
+		count == ROUND_CALLS && code == TR_DONE && !all->options->dry_run;) {
 		struct tr_call_group group;
 		tr_call_group_begin(&group, replace_hear_hold, &code);
 		for (count = 0; count < ROUND_CALLS &&
@@ -218,18 +219,16 @@ static enum tr_exit replace_announce(const struct tr_replacement *all)
 enum tr_exit tr_replacement_plan(struct tr_replacement *all)
 {
 	all->count = all->entities.count;
-	return replace_step(all, REPLACE_OFFERED, &(uint64_t){0});
+	enum tr_exit code = replace_hold(all);
+	code = code == TR_DONE ? replace_step(all, REPLACE_OFFERED, &(uint64_t){0}) : code;
+	code = code == TR_DONE ? replace_hold(all) : code; /* It releases those that stay. */
+	return code == TR_DONE ? replace_announce(all) : code;
 }
 
 enum tr_exit tr_replacement_run(struct tr_replacement *all)
 {
 	uint64_t left = 0;
-	enum tr_exit code = replace_announce(all);
-	if (code != TR_DONE || all->options->dry_run) {
-		return code;
-	}
-	code = replace_hold(all);
-	code = code == TR_DONE ? replace_step(all, REPLACE_ALLOWED, &left) : code;
+	enum tr_exit code = replace_step(all, REPLACE_ALLOWED, &left);
 	uint64_t moved_ms = rt_clock_now_ms();
 	for (uint32_t in_vain = 0; code == TR_DONE && left > 0;) {
 		const uint64_t before = left;

@@ -27,9 +27,9 @@ struct tr_replacement {
 void tr_replacement_offer(struct tr_replacement *all, const struct pr_event *event);
 /* Counts an event of the input, after all offers. */
 void tr_replacement_count(struct tr_replacement *all, const struct pr_event *event);
-/* Finds the offered entities that may be replaced. */
+/* Finds the offered entities that may be replaced, and holds them except in a dry run. */
 enum tr_exit tr_replacement_plan(struct tr_replacement *all);
-/* Removes them, except in a dry run. */
+/* Removes them. */
 enum tr_exit tr_replacement_run(struct tr_replacement *all);
 /* Returns true if the event's entity is yet to be removed. */
 bool tr_replacement_has(const struct tr_replacement *all, const struct pr_event *event);

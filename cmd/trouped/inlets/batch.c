@@ -212,7 +212,7 @@ static bool inlet_item_take_answer(struct td_inlet *inlet, struct td_inlet_batch
 			code == TROUPE__CODE__CODE_NOT_FOUND)) {
 		item->looked++;
 	} else if (item->stage == TD_STAGE_PIN && code == TROUPE__CODE__CODE_BAD_REQUEST &&
-		   !batch->is_redrive) {
+		   !(batch->is_redrive && strcmp(item->message->error, AC_INLET_PINNED) == 0)) {
 		td_inlet_item_park(batch, item, rt_bytes_str(AC_INLET_PINNED));
 	} else if (item->stage == TD_STAGE_PIN &&
 		   (is_decided || code == TROUPE__CODE__CODE_BAD_REQUEST)) {

@@ -49,7 +49,8 @@ struct td_inlet {
 	/* The inlet's thread owns the rest. */
 	struct td_inlet_client outcomes;
 	uint64_t begun_ms;
-	bool has_parked;                /* since the position was saved */
+	uint32_t replaced; /* 1 more than a partition that was found to be of a new topic */
+	bool has_parked;   /* since the position was saved */
 	uint64_t causes[SH_SHARDS_MAX]; /* the newest record of its commands in each shard */
 };
 
@@ -130,7 +131,7 @@ struct td_inlet_source {
 	/* No record below a partition's mark has a timestamp from mark_ms on. */
 	uint64_t *marks, mark_ms;
 	uint64_t newest_ms; /* of the connection and the records that were read */
-	bool is_saved, skips, has_read, has_waited;
+	bool is_saved, has_read, has_waited;
 };
 /* Connects at the stored position, or checks the topic now and then. This function and the next
  * return RT_E_CORRUPT if the topic has lost messages, and RT_E_AGAIN if it has only changed. After

@@ -28,11 +28,11 @@ static rt_err inlet_source_save(
 		position.n_partitions++) {
 		pointers[position.n_partitions] = &source->partitions[position.n_partitions];
 	}
-	position.skips = inlet->settings->skips - (source->skips && !source->has_read);
+	position.skips = inlet->settings->skips;
 	ask.position = &position;
 	RT_TRY(td_inlet_save(inlet, &ask, info));
 	inlet->has_parked = false;
-	source->is_saved = position.skips == inlet->settings->skips;
+	source->is_saved = true;
 	source->saved_ms = rt_clock_now_ms();
 	return RT_OK;
 }
@@ -76,7 +76,12 @@ static rt_err inlet_source_fail_replaced(
 static rt_err inlet_source_resume(const struct td_inlet *inlet, struct td_inlet_source *source,
 	const Troupe__Inlets__Position *stored, const uint64_t *firsts, struct rt_errinfo *info)
 {
-	source->skips = stored->skips != inlet->settings->skips;
+	/* Unless a skip is for removed offsets, it is for a new topic, all of which is then read. */
+	const bool skips = stored->skips != inlet->settings->skips;
+	bool is_new = true;
+	for (uint32_t i = 0; i < source->kafka.partitions; i++) {
+		is_new &= (i < stored->n_partitions ? stored->partitions[i]->next : 0) >= firsts[i];
+	}
 	for (uint32_t i = 0; i < source->kafka.partitions; i++) {
 		Troupe__Inlets__Partition *partition = &source->partitions[i];
 		if (i < stored->n_partitions) {
@@ -85,8 +90,7 @@ static rt_err inlet_source_resume(const struct td_inlet *inlet, struct td_inlet_
 			partition->last_ms =
 				partition->last >= firsts[i] ? stored->partitions[i]->last_ms : 0;
 		}
-		if (source->skips &&
-			(partition->next < firsts[i] || partition->next > source->ends[i])) {
+		if (skips && (is_new || partition->next < firsts[i])) {
 			partition->next = firsts[i];
 			partition->last_ms = 0;
 		} else if (partition->next > source->ends[i]) {
@@ -125,14 +129,18 @@ static rt_err inlet_source_place(struct td_inlet *inlet, struct td_inlet_source 
 }
 
 /* librdkafka goes on at the same offsets in a topic that is created again. Such a topic has newer
- * timestamps at offsets that were read. Returns RT_E_AGAIN then, for a new connection to find out. */
-static rt_err inlet_source_probe(struct td_inlet_source *source, struct rt_errinfo *info)
+ * timestamps at offsets that were read. */
+static rt_err inlet_source_probe(
+	struct td_inlet *inlet, struct td_inlet_source *source, struct rt_errinfo *info)
 {
 	uint64_t found[PARTITIONS_MAX];
 	memset(found, 0xff, sizeof(found));
 	RT_TRY(inlet_source_find(&source->kafka, (int64_t)source->mark_ms, found, info));
 	for (uint32_t i = 0; i < source->kafka.partitions; i++) {
-		RT_TRY(found[i] < source->marks[i] ? RT_E_AGAIN : RT_OK);
+		if (found[i] < source->marks[i]) {
+			inlet->replaced = i + 1;
+			return inlet_source_fail_replaced(inlet, i, info);
+		}
 	}
 	/* The marks are asked for, since the inlet does not see all records and their timestamps. */
 	bool lacks_mark = false;
@@ -141,7 +149,8 @@ static rt_err inlet_source_probe(struct td_inlet_source *source, struct rt_errin
 		lacks_mark |= source->marks[i] == 0 && found[i] > 0;
 	}
 	if (lacks_mark) {
-		source->mark_ms = source->newest_ms + 1;
+		const uint64_t soon_ms = rt_clock_wall_ms() + CHECK_MS;
+		source->mark_ms = source->newest_ms < soon_ms ? source->newest_ms + 1 : soon_ms;
 		RT_TRY(inlet_source_find(&source->kafka, (int64_t)source->mark_ms, found, info));
 		memcpy(source->marks, found, source->kafka.partitions * sizeof(*found));
 	}
@@ -192,7 +201,7 @@ static rt_err inlet_source_open(
 	const rt_err err = inlet_source_place(inlet, source, listing->inlets[0]->position, info);
 	troupe__inlets__listing__free_unpacked(listing, NULL);
 	source->saved_ms = source->checked_ms = rt_clock_now_ms();
-	RT_TRY(err == RT_OK ? inlet_source_probe(source, info) : err);
+	RT_TRY(err == RT_OK ? inlet_source_probe(inlet, source, info) : err);
 	return inlet_source_assign(source, info);
 }
 
@@ -211,7 +220,9 @@ rt_err td_inlet_source_check(
 	struct td_inlet_client *kafka = &source->kafka;
 	uint32_t count = 0;
 	if (kafka->client == NULL) {
-		return inlet_source_open(inlet, source, info);
+		return inlet->replaced != 0
+			       ? inlet_source_fail_replaced(inlet, inlet->replaced - 1, info)
+			       : inlet_source_open(inlet, source, info);
 	}
 	if (rt_clock_now_ms() < source->checked_ms + CHECK_MS) {
 		return RT_OK;
@@ -324,21 +335,6 @@ static rt_err inlet_source_take(struct td_inlet *inlet, struct td_inlet_source *
 	return RT_OK;
 }
 
-/* The stored position is of another topic, so all of it goes. Messages that are read again are
- * recognized by their command ids. */
-static rt_err inlet_source_begin_again(
-	struct td_inlet *inlet, struct td_inlet_source *source, struct rt_errinfo *info)
-{
-	RT_TRY(inlet_source_find(&source->kafka, RD_KAFKA_OFFSET_BEGINNING, source->ends, info));
-	for (uint32_t i = 0; i < source->kafka.partitions; i++) {
-		source->partitions[i].next = source->ends[i];
-		source->partitions[i].last_ms = 0;
-	}
-	source->skips = false;
-	RT_TRY(inlet_source_save(inlet, source, info));
-	return RT_E_AGAIN;
-}
-
 rt_err td_inlet_source_read(struct td_inlet *inlet, struct td_inlet_source *source,
 	struct td_inlet_batch *batch, struct rt_errinfo *info)
 {
@@ -346,7 +342,7 @@ rt_err td_inlet_source_read(struct td_inlet *inlet, struct td_inlet_source *sour
 	rt_err err = RT_OK;
 	if (!source->is_saved &&
 		(inlet->has_parked || rt_clock_now_ms() >= source->saved_ms + SAVE_MS)) {
-		RT_TRY(inlet_source_probe(source, info));
+		RT_TRY(inlet_source_probe(inlet, source, info));
 		RT_TRY(inlet_source_save(inlet, source, info));
 	}
 	while (err == RT_OK && !inlet->is_paused && batch->count < TD_INLET_BATCH &&
@@ -361,8 +357,7 @@ rt_err td_inlet_source_read(struct td_inlet *inlet, struct td_inlet_source *sour
 	if (err == RT_OK && batch->count > 0 && source->has_waited &&
 		rt_clock_now_ms() >= source->probed_ms + PROBE_MS) {
 		source->has_waited = false;
-		return inlet_source_probe(source, info);
+		return inlet_source_probe(inlet, source, info);
 	}
-	return err == RT_E_CORRUPT && source->skips ? inlet_source_begin_again(inlet, source, info)
-						    : err;
+	return err;
 }
