@@ -127,7 +127,7 @@ struct td_inlet_source {
 	struct td_inlet_client kafka;
 	Troupe__Inlets__Partition *partitions; /* how far each has been read */
 	uint64_t *ends;
-	uint64_t checked_ms, saved_ms, probed_ms;
+	uint64_t checked_ms, saved_ms;
 	/* No record below a partition's mark has a timestamp from mark_ms on. */
 	uint64_t *marks, mark_ms;
 	uint64_t newest_ms; /* of the connection and the records that were read */

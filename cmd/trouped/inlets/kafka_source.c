@@ -13,7 +13,6 @@
 #define PARTITIONS_MAX 4096u
 #define POLL_MS        100
 #define SAVE_MS        1000u
-#define PROBE_MS       400u /* less than librdkafka waits after a failed fetch */
 #define CHECK_MS       5000u
 
 /* ---- the position ---- */
@@ -154,7 +153,6 @@ static rt_err inlet_source_probe(
 		RT_TRY(inlet_source_find(&source->kafka, (int64_t)source->mark_ms, found, info));
 		memcpy(source->marks, found, source->kafka.partitions * sizeof(*found));
 	}
-	source->probed_ms = rt_clock_now_ms();
 	return RT_OK;
 }
 
@@ -354,8 +352,7 @@ rt_err td_inlet_source_read(struct td_inlet *inlet, struct td_inlet_source *sour
 	}
 	/* While the records come without a pause, the probe before each save is enough. */
 	source->has_waited |= batch->count < TD_INLET_BATCH;
-	if (err == RT_OK && batch->count > 0 && source->has_waited &&
-		rt_clock_now_ms() >= source->probed_ms + PROBE_MS) {
+	if (err == RT_OK && batch->count > 0 && source->has_waited) {
 		source->has_waited = false;
 		return inlet_source_probe(inlet, source, info);
 	}
