@@ -201,7 +201,7 @@ class Strangers(ClusterTest):
         with open(os.path.join(late.data, "joining")) as f:
             key = f.read()
         self.start(1)
-        taken = self.send("cluster/cluster", "Join", {"key": key, "name": "late", "build": {"featureLevel": 8}})
+        taken = self.send("cluster/cluster", "Join", {"key": key, "name": "late", "build": {"featureLevel": 9}})
         late.join = self.url
         late.start()
         status = self.wait_even(2)
