@@ -136,7 +136,7 @@ NOT_RUN = {
     "troupe rehearse --sample 5% --type order -- node": "needs Node.js; rehearsal.py runs it",
     "troupe work --workers auto": "starts a program for each core; work_group.py runs it",
     "troupe rehearse --backup": "starts a node and two programs; rehearsal.py runs it",
-    "troupe inlet add": "needs a broker or a secret; inlets.py runs it",
+    "troupe inlet add stripe": "needs a mapper and a secret; inlets.py runs it",
     "troupe cluster up 5": "five more nodes would show nothing that three do not",
     "troupe bench --stages": "runs at full load for 40 s; benchmarks.py has shorter stages",
 }
@@ -289,7 +289,8 @@ class Examples(Shell):
                     "schedule resume", "schedule run", "schedule remove", "effects list", "effects retry",
                     "effects drop", "outlet add", "outlet list", "outlet status", "outlet pause", "outlet resume")
         self.all_of("outlet skip", "outlet take-over", "outlet remove", "consumer remove")
-        self.client.command("$inlets", "orders", "Add", {"inlet": {"from": "webhook:github", "map": '{"ignore":true}'}})
+        self.write("rules.json", '{"ignore": true}')
+        self.sh(self.take("inlet add"), None, "the inlet is added")
         self.all_of(*(name for name in self.left if name.startswith("inlet ")))
 
     def worker_projection(self) -> None:
