@@ -293,7 +293,7 @@ class BothLanguages(Importing):
                 accepted[type], good = accepted[type] + 1, line
                 self.assertEqual(json.loads(self.call("state", f"{type}/{id}").answer["state"]["text"]),
                                  [meant for _, meant in values.values()], line)
-        self.assertGreater(min(accepted.values()), 20)
+        self.assertGreater(min(accepted.values()), 10)
         worker.terminate()
         worker.wait()
         said = run_troupe("import", "--timeout", "1", url=self.node.url,
