@@ -269,7 +269,7 @@ static rt_err inlet_batch_call(struct td_inlet *inlet, struct td_inlet_batch *ba
 		has_moved |= is_due && !item->is_called;
 	}
 	pr_buffer_clear(&text);
-	/* Commands by the earlier rules may still be under way, but no further ones are sent. */
+	/* Commands by the earlier rules may still be in flight, but no further ones are sent. */
 	const int64_t left_ms = (int64_t)(inlet->begun_ms + TD_INLET_CALL_MS - rt_clock_now_ms());
 	if (stage == TD_STAGE_LOOK && calls.count > 0 && left_ms > 0 &&
 		!rt_background_sleep(&inlet->thread, left_ms * 1000000)) {
