@@ -10,6 +10,7 @@
 #include "actors/consumer/feed/causes.h"
 #include "actors/consumer/feed/request.h"
 #include "actors/consumer/process/readers.h"
+#include "actors/consumer/subscription/personal_fields.h"
 #include "actors/entity/shard.h"
 #include "actors/system/consumer_table.pb-c.h"
 #include "actors/system/progress.h"
@@ -351,6 +352,7 @@ struct ac_consumers {
 		/* The registry entries of the consumers that another shard's leader serves. */
 		Troupe__Consumer__Registration **others;
 		size_t other_count;
+		struct ac_stored_marks marks; /* They are read before the entries. */
 	} registry;
 
 	struct ac_position_rows {

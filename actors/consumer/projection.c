@@ -383,8 +383,8 @@ static void projection_pack(struct ac_consumer_session *session, struct pr_buffe
 		const struct ac_queued_event *pending = session->flight[i];
 		uint8_t *at = delivery.events.data + delivery.events.len;
 		at = projection_omits_personal(consumer)
-			     ? ac_personal_fields_omit(
-				       consumer->host->options.registry, pending->event, at)
+			     ? ac_personal_fields_omit(consumer->host->options.registry,
+				       &consumer->host->registry.marks, pending->event, at)
 			     : rt_bytes_put(at, rt_bytes_of(pending->bytes, pending->size));
 		delivery.events.len = (size_t)(at - delivery.events.data);
 		if (pending->park) {

@@ -10,6 +10,7 @@
  */
 #include <stdio.h>
 
+#include "actors/call/sweep_calls.h"
 #include "actors/consumer/consumers_core.h"
 #include "proto/validate.h"
 #include "runtime/base/hash.h"
@@ -185,8 +186,28 @@ static void registry_was_read(void *owner, const struct ac_call *call)
 	ac_consumers_wake(host);
 }
 
+static void registry_marks_were_read(void *owner, const struct ac_call *call)
+{
+	struct ac_consumers *host = owner;
+	Troupe__Consumer__Table *table =
+		ac_request_state(call, &troupe__consumer__table__descriptor);
+	if (table == NULL) {
+		registry_retry_later(host);
+		return;
+	}
+	ac_stored_marks_take(&host->registry.marks, table);
+	troupe__consumer__table__free_unpacked(table, NULL);
+	ac_consumers_wake(host);
+}
+
 static void registry_read(struct ac_consumers *host)
 {
+	if (!host->loaded &&
+		ac_stored_marks_are_missing(&host->registry.marks, host->options.registry)) {
+		ac_request_table(&host->port, &host->registry.request, AC_MARKS_ID, NULL,
+			registry_marks_were_read, host);
+		return;
+	}
 	host->registry.wanted = false;
 	host->registry.has_read = true;
 	host->registry.reading = host->calls;
@@ -320,6 +341,7 @@ void ac_claims_unload(struct ac_consumers *host)
 {
 	ac_request_cancel(&host->registry.request);
 	registry_forget_others(host);
+	ac_stored_marks_clear(&host->registry.marks);
 	host->registry.wanted = false;
 	host->saving = NULL;
 	host->loaded = false;

@@ -180,7 +180,7 @@ static void marks_tick(struct sh_sweeps *sweeps, uint64_t now_ms)
 	for (uint32_t i = 0; !has_marks && i < ac_registry_count(registry); i++) {
 		const struct ac_type *type = ac_registry_at(registry, i);
 		has_marks = ac_type_personal(type).count > 0 &&
-			    ac_registry_module_of(ac_type_aggregate(type)) != NULL;
+			    ac_registry_module_of(ac_type_aggregate(type)->name) != NULL;
 	}
 	sweeps->marks_at_ms = has_marks ? now_ms + TICK_MS : UINT64_MAX;
 	if (has_marks) {

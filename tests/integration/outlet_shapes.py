@@ -7,11 +7,12 @@ import sys
 import unittest
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
+import work_module  # noqa: E402
 from cli import DONE, UNAVAILABLE, run_troupe  # noqa: E402
 from customers import Order  # noqa: E402
 from effects import LOOPBACK  # noqa: E402
 from importing import THEN, account, as_json  # noqa: E402
-from node import trouped, until  # noqa: E402
+from node import Node, trouped, until  # noqa: E402
 from outlets import Calls, Hook, names  # noqa: E402
 from receiver import Receiver  # noqa: E402
 from troupe import mapper  # noqa: E402
@@ -75,6 +76,17 @@ class Shapes(Calls, unittest.TestCase):
         event, = until(self, lambda: hook.accepted)
         self.assertEqual((event["data"], event["metadata"]), ({"customer": "c", "lines": [{"sku": "s"}]}, {"n": "1"}))
         self.assertNotIn("secret", str(event))
+
+    def test_the_markers_of_a_modules_earlier_build_count(self):
+        meter = "tests/fixtures/meter"
+        self.node = self.enterContext(Node(args=["--shards", "2", *LOOPBACK, "--module", work_module.module(meter)]))
+        self.call("send", "meter/m", "Assign", '{"owner": 7, "name": "Ann"}')
+        until(self, lambda: run_troupe("events", "troupe.consumers/marks", url=self.node.url).lines)
+        self.node.args[self.node.args.index("--module") + 1] = work_module.module(meter, "-DUNMARKED")
+        self.node.restart()
+        hook = self.publish([], "--without-personal")
+        event, = until(self, lambda: hook.accepted)
+        self.assertEqual((event["data"]["owner"], "name" in event["data"]), (7, False))
 
     def test_a_mapper_decides_what_is_published(self):
         self.setUp(public)

@@ -6,7 +6,40 @@
 #include "actors/catalog/releases.h"
 #include "proto/json_spans.h"
 #include "proto/metadata.h"
+#include "proto/validate.h"
 #include "runtime/base/text.h"
+
+bool ac_stored_marks_are_missing(
+	const struct ac_stored_marks *marks, const struct ac_registry *registry)
+{
+	for (uint32_t i = 0; marks->types == NULL && i < ac_registry_count(registry); i++) {
+		if (ac_registry_module_of(ac_type_aggregate(ac_registry_at(registry, i))->name) !=
+			NULL) {
+			return true;
+		}
+	}
+	return false;
+}
+
+void ac_stored_marks_take(struct ac_stored_marks *marks, const Troupe__Consumer__Table *table)
+{
+	marks->types = RT_MUST(calloc(table->n_rows + 1, sizeof(Troupe__Work__Type *)));
+	for (size_t i = 0; i < table->n_rows; i++) {
+		const ProtobufCBinaryData value = table->rows[i]->value;
+		marks->types[marks->count] = pr_validate_unpack_large(
+			&troupe__work__type__descriptor, NULL, rt_bytes_of(value.data, value.len));
+		marks->count += marks->types[marks->count] != NULL;
+	}
+}
+
+void ac_stored_marks_clear(struct ac_stored_marks *marks)
+{
+	while (marks->count > 0) {
+		troupe__work__type__free_unpacked(marks->types[--marks->count], NULL);
+	}
+	free(marks->types);
+	marks->types = NULL;
+}
 
 bool ac_personal_fields_are_known(const struct ac_registry *registry, const struct pr_event *event)
 {
@@ -42,9 +75,8 @@ static void personal_fields_drop(struct rt_bytes *object, const char *path, stru
 }
 
 static void personal_fields_drop_marked(
-	const struct ac_type *type, struct pr_event *event, struct rt_arena *arena)
+	struct ac_personal personal, struct pr_event *event, struct rt_arena *arena)
 {
-	const struct ac_personal personal = ac_type_personal(type);
 	for (size_t i = 0; i < personal.count; i++) {
 		const Troupe__Work__Personal *mark = personal.marks[i];
 		const bool is_metadata = ac_mark_is_of_metadata(mark);
@@ -57,19 +89,32 @@ static void personal_fields_drop_marked(
 	}
 }
 
-uint8_t *ac_personal_fields_omit(
-	const struct ac_registry *registry, struct pr_event event, uint8_t *at)
+uint8_t *ac_personal_fields_omit(const struct ac_registry *registry,
+	const struct ac_stored_marks *stored, struct pr_event event, uint8_t *at)
 {
 	const struct ac_type *type = ac_registry_known(registry, event.type);
 	struct rt_arena arena;
 	rt_arena_init(&arena, 1024, 0);
 	if (type != NULL) {
-		personal_fields_drop_marked(type, &event, &arena);
+		struct ac_personal all = {0};
+		ac_personal_merge(&all, ac_type_personal(type), true);
+		for (size_t i = 0; i < stored->count; i++) {
+			const Troupe__Work__Type *earlier = stored->types[i];
+			if (rt_bytes_is(event.type, earlier->name)) {
+				ac_personal_merge(&all,
+					(struct ac_personal){
+						earlier->personal, earlier->n_personal},
+					true);
+			}
+		}
+		personal_fields_drop_marked(all, &event, &arena);
+		free(all.marks);
 	}
 	for (const struct ac_release *release = ac_release_newest(registry, event.type);
 		release != NULL; release = release->older) {
 		if (!release->dropped && release->type != type) {
-			personal_fields_drop_marked(release->type, &event, &arena);
+			personal_fields_drop_marked(
+				ac_type_personal(release->type), &event, &arena);
 		}
 	}
 	personal_fields_drop(&event.metadata, PR_METADATA_SUBJECT, &arena);
