@@ -188,6 +188,20 @@ static bool rows_leave_out(struct tr_rows *rows)
 	return false;
 }
 
+/* CSV may lack the last line end (RFC 4180, section 2), and then looks like a truncated file unless
+ * a quote or a brace closes its last cell. */
+static void rows_note_open_end(struct tr_rows *rows)
+{
+	const uint32_t last = rows->split.count - 1;
+	if (rows->lines->is_unended &&
+		(last + 1 < rows->header_count ||
+			(!rows->split.quoted[last] &&
+				!rt_bytes_has_prefix(rows->split.values[last], "{")))) {
+		tr_diagnostics_notice(rows->report, rows->line,
+			"has no line end; check that its last cell is not cut off");
+	}
+}
+
 /* Reads the next non-blank line. Strips a byte order mark, as concatenated files have several. */
 static bool rows_begin(struct tr_rows *rows)
 {
@@ -400,6 +414,7 @@ static bool rows_take_csv(struct tr_rows *rows, struct tr_row *out)
 			split->count, rows->header_count, rows->separator);
 		return false;
 	}
+	rows_note_open_end(rows);
 	const bool good = rows_check_cells(rows);
 	rows_fill(rows, out);
 	return good;
