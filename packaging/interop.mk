@@ -90,7 +90,7 @@ interop-kafka:
 	  cd $(NEWER_LIBRDKAFKA) && ln -s librdkafka-*.so.1 librdkafka.so.1; }
 	$(Q)NEWER_LIBRDKAFKA=$(NEWER_LIBRDKAFKA) $(PYTHON) tests/interop/kafka_outlets.py
 	$(Q)$(PYTHON) tests/interop/kafka_faults.py
-	$(Q)export NEWER_LIBRDKAFKA=$(NEWER_LIBRDKAFKA) PYTHONPATH=$(INTEROP)/kafka/newer; \
+	$(Q)export NEWER_LIBRDKAFKA=$(NEWER_LIBRDKAFKA) PYTHONPATH=$(INTEROP)/kafka/newer:sdk/python; \
 	  $(PYTHON) tests/interop/kafka_inlets.py && $(PYTHON) tests/interop/kafka_inlet_faults.py
 
 # The SDKs of CloudEvents and Standard Webhooks, and the signatures of Stripe's and GitHub's libraries.

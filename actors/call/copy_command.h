@@ -43,6 +43,12 @@
  * written: Unix ms, little endian, in this many bytes. */
 #define AC_COPY_TIME_BYTES          8u
 
+/* The rows of the entities that an import holds (actors/entity/import_hold.h), and their error. */
+#define AC_REPLACING_QUEUE "$replacing"
+#define AC_REPLACING_PID   AC_REPLACING_QUEUE "|all"
+#define AC_BEING_REPLACED \
+	"an import is replacing the entity; if it was interrupted, run it again with --replace"
+
 static inline bool ac_import_is_command(struct rt_bytes name)
 {
 	return rt_bytes_is(name, AC_IMPORT_COMMAND) || rt_bytes_is(name, AC_RETRACT_COMMAND) ||

@@ -8,12 +8,16 @@
 #define AC_INLET_WEBHOOK       "webhook:"     /* the prefix of the sources that are not Kafka */
 #define AC_INLET_MESSAGE_BYTES (240u * 1024u) /* the largest message that is parked whole */
 #define AC_INLET_RETRY_DAYS    4u /* The senders of webhooks retry for a little over 3. */
-/* A built-in command of every entity, which changes nothing. Its `content` is a hash of the entity
- * that a mapper has chosen for a message, so a repeat fails if the mapper now chooses another. */
+/* A built-in command of every entity, which changes nothing, and whose reply is its first payload.
+ * For a mapper, its `content` is a hash of the chosen entity, so a repeat with another one fails. */
 #define AC_PIN_COMMAND         "$Pin"
-/* The error of a message that is parked for that reason. A redrive of all messages leaves it. */
-#define AC_INLET_PINNED                                                                           \
-	"the mapper has earlier chosen another entity, where the message may have taken effect; " \
-	"redrive it by its id only if it has not"
+/* The prefix of the ids of "$journal" that get a pin for each webhook. Sweeps keep these. */
+#define AC_INLET_ARRIVALS      "arrivals-"
+#define AC_INLET_BY            "inlet:"
+/* The error of a message that is parked because of its pin. A redrive of all messages leaves it. */
+#define AC_INLET_PINNED                                                                          \
+	"the message has come before, and may have taken effect in another entity or in events " \
+	"that "                                                                                  \
+	"have expired; redrive it by its id only if it has not"
 
 #endif

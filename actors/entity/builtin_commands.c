@@ -137,14 +137,15 @@ static void effect_command_handle(struct ac_entity *entity, struct ac_call *call
 	ac_answer(host, call);
 }
 
-/* ---- "$Pin" stores nothing but its command id and content (actors/call/inlet_calls.h) ---- */
+/* ---- "$Pin" stores only its command id, content and payload (actors/call/inlet_calls.h) ---- */
 
 static void pin_handle(struct ac_entity *entity, struct ac_call *call)
 {
 	struct ac_host *host = entity->shard->host;
 	const struct ac_key key = ac_key_of(entity->hash, call->in.command_id);
-	const struct ac_decision decision = {
-		.time_ms = ac_host_wall_ms(host), .content = ac_content_of_hash(&call->in, 0)};
+	const struct ac_decision decision = {.time_ms = ac_host_wall_ms(host),
+		.content = ac_content_of_hash(&call->in, 0),
+		.reply = call->in.payload};
 	const char *wrong = ac_decision_write(entity, call, &key, &decision);
 	if (wrong != NULL) {
 		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE, "%s", wrong);

@@ -11,7 +11,7 @@
 #include "actors/catalog/never_alone.h"
 #include "actors/entity/carry.h"
 #include "actors/entity/catalog_mark.h"
-#include "actors/entity/import_trial.h"
+#include "actors/entity/import_hold.h"
 #include "actors/entity/proxy.h"
 #include "actors/entity/reply.h"
 #include "actors/module/crash_blame.h"
@@ -473,7 +473,9 @@ static bool decision_is_only_lookup(struct ac_call *call)
 static void decision_query(struct ac_entity *entity, struct ac_call *call)
 {
 	struct ac_host *host = entity->shard->host;
-	if (entity->deleted_ms != 0) {
+	if (entity->shard->replaced.count > 0 && ac_import_holds_back(entity->shard, call)) {
+		ac_answer(host, call);
+	} else if (entity->deleted_ms != 0) {
 		ac_deletion_answer(entity, call);
 	} else if (entity->proxy != NULL) {
 		ac_proxy_add(entity->proxy, call);

@@ -9,7 +9,6 @@
 #include "runtime/base/container.h"
 #include "runtime/base/hash.h"
 
-#define HOLD_MS   600000u
 #define EXPIRY_MS 60000u
 
 void ac_import_trial_free(struct ac_import_trial *trial)
@@ -29,45 +28,8 @@ static void import_trial_expire(struct rt_thread *thread, struct rt_timer *timer
 	ac_import_trial_free(trial);
 }
 
-bool ac_import_hold(struct ac_shard *shard, const struct ac_call *call)
-{
-	uint8_t at[PS_PID_MAX];
-	const struct rt_bytes pid = ac_call_pid(call, at);
-	const bool holds = rt_bytes_is(call->in.payload, AC_IMPORT_HOLD),
-		   releases = rt_bytes_is(call->in.payload, AC_IMPORT_RELEASE);
-	if (rt_thread_now_ms(shard->host->thread) > shard->replaced_ms) {
-		ps_pid_table_clear(&shard->replaced);
-	}
-	shard->replaced.entry_size = sizeof(pid);
-	if (holds) {
-		(void)ps_pid_table_put(&shard->replaced, pid);
-		shard->replaced_ms = rt_thread_now_ms(shard->host->thread) + HOLD_MS;
-	} else if (releases && ps_pid_table_find(&shard->replaced, pid) != NULL) {
-		ps_pid_table_remove(&shard->replaced, pid);
-	}
-	return holds || releases;
-}
-
-bool ac_import_holds_back(struct ac_shard *shard, struct ac_call *call)
-{
-	uint8_t at[PS_PID_MAX];
-	const uint64_t now_ms = rt_thread_now_ms(shard->host->thread);
-	const bool is_held = ps_pid_table_find(&shard->replaced, ac_call_pid(call, at)) != NULL;
-	if (now_ms > shard->replaced_ms) {
-		ps_pid_table_clear(&shard->replaced);
-	} else if (is_held && ac_copy_is_command(call->in.name)) {
-		shard->replaced_ms = now_ms + HOLD_MS;
-	} else if (is_held) {
-		ac_call_fail_retry(call, TROUPE__CODE__CODE_UNAVAILABLE, 200,
-			"an import is replacing the entity; if it was interrupted, run it again");
-		return true;
-	}
-	return false;
-}
-
 void ac_import_trials_drop(struct ac_shard *shard)
 {
-	ps_pid_table_clear(&shard->replaced);
 	for (struct ac_import_trial *trial = LIST_FIRST(&shard->trials), *next; trial != NULL;
 		trial = next) {
 		next = LIST_NEXT(trial, in_shard);

@@ -30,12 +30,7 @@ struct ac_import_trial {
  * Otherwise returns NULL, and the caller sends the response that is set. */
 struct ac_import_trial *ac_import_trial_take(struct ac_shard *shard, struct ac_call *call);
 void ac_import_trial_free(struct ac_import_trial *trial); /* accepts NULL */
-/* Returns true if the call has held or released its entity. Holds end with the leader, or after ten
- * minutes without an import's call. */
-bool ac_import_hold(struct ac_shard *shard, const struct ac_call *call);
-/* Returns true, with the command failed, if an import holds its entity. */
-bool ac_import_holds_back(struct ac_shard *shard, struct ac_call *call);
-/* Frees the shard's incomplete trials, and its holds. */
+/* Frees the shard's incomplete trials. */
 void ac_import_trials_drop(struct ac_shard *shard);
 /* Returns why an entity with this stored record may not be replaced, or NULL. */
 const char *ac_import_forbids_replacing(const struct ps_record *record);

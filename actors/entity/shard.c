@@ -140,6 +140,7 @@ void ac_shard_done(struct ac_shard *shard)
 	ac_state_cache_done(shard);
 	free(shard->table);
 	free(shard->locks);
+	ps_pid_table_clear(&shard->replaced);
 	free(shard->pending);
 	ac_dedupe_done(&shard->dedupe);
 	ac_unindexed_clear(&shard->unindexed);
@@ -518,6 +519,7 @@ void ac_shard_drop(struct ac_shard *shard, const char *why, uint64_t kept_upto)
 		ac_calls_add(&dropped, call);
 	}
 	shard->hold = (struct ac_hold){0};
+	ps_pid_table_clear(&shard->replaced);
 	ac_dedupe_cut(&shard->dedupe, shard->committed + 1);
 	/* Release the calls last, so that their callbacks see nothing of the dropped state. */
 	while ((call = ac_calls_take(&unknown)) != NULL) {

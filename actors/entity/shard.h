@@ -228,8 +228,8 @@ struct ac_shard {
 	/* Reads and long polls of single entities that are in progress. */
 	struct ac_waiters waiters;
 	LIST_HEAD(, ac_import_trial) trials; /* those that are incomplete (import_trial.h) */
-	struct ps_pid_table replaced; /* the entities that an import holds, until `replaced_ms` */
-	uint64_t replaced_ms;
+	struct ps_pid_table replaced;        /* the entities that an import holds (import_hold.h) */
+	uint64_t replaced_ms;                /* the wall-clock time when it last worked on one */
 	struct ac_offset_waits offset_waits; /* reads that wait for an offset to be committed */
 };
 

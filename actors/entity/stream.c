@@ -8,6 +8,7 @@
 #include "actors/call/operations.h"
 #include "actors/entity/entity.h"
 #include "actors/entity/hold.h"
+#include "actors/entity/import_hold.h"
 #include "actors/entity/page.h"
 #include "actors/entity/proxy.h"
 #include "actors/entity/reply.h"
@@ -601,11 +602,6 @@ static const char *stream_read_request(struct ac_waiter *waiter)
 
 static void stream_start_trial(struct ac_waiter *waiter)
 {
-	if (ac_import_hold(waiter->shard, waiter->call)) {
-		waiter->call->out.code = TROUPE__CODE__CODE_OK;
-		stream_finish(waiter);
-		return;
-	}
 	waiter->checks_imported = waiter->call->in.payload.size == 0;
 	waiter->from_seq = waiter->checks_imported;
 	if (!waiter->checks_imported) {
@@ -617,6 +613,9 @@ static void stream_start_trial(struct ac_waiter *waiter)
 
 void ac_stream_call(struct ac_shard *shard, const struct ac_type *type, struct ac_call *call)
 {
+	if (call->operation == AC_OP_IMPORT_TRIAL && ac_import_hold_take(shard, call)) {
+		return;
+	}
 	struct ac_waiter *waiter = RT_MUST(calloc(1, sizeof(*waiter)));
 	waiter->shard = shard;
 	waiter->type = type;

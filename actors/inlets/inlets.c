@@ -2,6 +2,7 @@
 #include <stdio.h>
 
 #include "actors/call/operations.h"
+#include "actors/call/sweep_calls.h"
 #include "actors/entity/reply.h"
 #include "actors/inlets/rules.h"
 #include "actors/inlets/table.h"
@@ -78,6 +79,7 @@ static Troupe__Inlets__Status inlets_status(struct ac_inlet *inlet, uint64_t now
 	status.done = inlet->done;
 	status.rejected = inlet->rejected;
 	status.refused = inlet->refused;
+	status.settled_ms = inlet->position != NULL ? inlet->position->settled_ms : 0;
 	status.parked = inlet->parked_count;
 	for (size_t i = 0; i < inlet->parked_count; i++) {
 		status.redriving += inlet->parked[i].is_redriven;
@@ -182,13 +184,21 @@ static void inlets_begin(struct ac_inlets *inlets, struct ac_inlet *slot,
 }
 
 static void inlets_add_again(struct ac_inlets *inlets, struct ac_inlet *inlet,
-	const Troupe__Inlets__Inlet *settings, struct ac_call *call)
+	const Troupe__Inlets__Ask *ask, struct ac_call *call)
 {
-	const Troupe__Inlets__Inlet *old = inlet->settings;
+	const Troupe__Inlets__Inlet *old = inlet->settings, *settings = ask->inlet;
 	const bool moves = strcmp(ac_inlet_topic(old), ac_inlet_topic(settings)) != 0,
 		   has_start = settings->start[0] != '\0';
 	if (old->removed_ms != 0 && (moves || has_start || ac_inlet_is_webhook(old))) {
 		inlets_begin(inlets, inlet, settings, call);
+	} else if (old->removed_ms != 0 && ask->expires && inlet->position != NULL &&
+		   inlet->position->settled_ms + AC_INLET_RETRY_DAYS * (uint64_t)AC_DAY_MS <
+			   ac_host_wall_ms(inlets->host)) {
+		ac_call_fail(call, TROUPE__CODE__CODE_REFUSED,
+			"the events of the last messages before its removal may have expired, so "
+			"that "
+			"these would take effect again; choose a --start, or accept that with "
+			"--force");
 	} else if (moves || (has_start && strcmp(old->start, settings->start) != 0)) {
 		ac_call_fail(call, TROUPE__CODE__CODE_REFUSED,
 			"the inlet %s exists with another source or start; remove it first",
@@ -207,8 +217,9 @@ static void inlets_add_again(struct ac_inlets *inlets, struct ac_inlet *inlet,
 }
 
 static void inlets_add(
-	struct ac_inlets *inlets, const Troupe__Inlets__Inlet *settings, struct ac_call *call)
+	struct ac_inlets *inlets, const Troupe__Inlets__Ask *ask, struct ac_call *call)
 {
+	const Troupe__Inlets__Inlet *settings = ask->inlet;
 	struct ac_inlet *old = ac_inlet_table_find(inlets, call->in.id),
 			*slot = inlets_spare_slot(inlets);
 	struct rt_errinfo info = {.text = "field inlet: is missing"};
@@ -223,7 +234,7 @@ static void inlets_add(
 		   start_ms > ac_host_wall_ms(inlets->host)) {
 		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST, "--start: lies in the future");
 	} else if (old != NULL) {
-		inlets_add_again(inlets, old, settings, call);
+		inlets_add_again(inlets, old, ask, call);
 	} else if (slot != NULL) {
 		inlets_begin(inlets, slot, settings, call);
 	} else {
@@ -350,7 +361,7 @@ static void inlets_serve(
 		}
 	}
 	if (operation == AC_OP_INLETS_ADD) {
-		inlets_add(inlets, ask->inlet, call);
+		inlets_add(inlets, ask, call);
 	} else if (operation == AC_OP_INLETS_REPORT ||
 		   (operation == AC_OP_INLETS_LIST &&
 			   (inlet != NULL || rt_bytes_is(call->in.id, "all")))) {

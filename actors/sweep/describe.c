@@ -3,8 +3,10 @@
 #include <stdio.h>
 
 #include "actors/call/call.h"
+#include "actors/call/inlet_calls.h"
 #include "actors/call/owners.h"
 #include "actors/sweep/plan.h"
+#include "actors/system/journal_type.h"
 #include "persistence/index/timer_rows.h"
 #include "persistence/sweep/patch.h"
 
@@ -86,8 +88,11 @@ static bool describe_is_fired(const struct ac_plan *plan, const struct ps_record
 static bool describe_is_waste(
 	const struct ac_plan *plan, uint64_t offset, const struct ps_record *record)
 {
-	const bool lasts = ps_id_is_lasting(record->command_id) &&
-			   record->time_ms + AC_TOMBSTONE_MS > plan->now_ms;
+	const bool lasts =
+		ps_id_is_lasting(record->command_id) &&
+		(record->time_ms + AC_TOMBSTONE_MS > plan->now_ms ||
+			rt_bytes_has_prefix(record->pid, AC_JOURNAL_TYPE "|" AC_INLET_ARRIVALS) ||
+			ac_plan_awaits_inlet(plan, record));
 	return record->event_count == 0 && !lasts &&
 	       (record->command_id.size == 0 || offset + PS_DEDUPE_WINDOW <= plan->upto ||
 		       describe_is_fired(plan, record) ||

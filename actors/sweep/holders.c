@@ -1,6 +1,7 @@
 /* holders.c - finds the records that process managers and other consumers still need. */
 #include "actors/call/call.h"
 #include "actors/call/copy_command.h"
+#include "actors/call/inlet_calls.h"
 #include "actors/sweep/plan.h"
 #include "actors/system/journal_type.h"
 #include "actors/system/progress.h"
@@ -138,6 +139,24 @@ bool ac_plan_is_old_step(
 		is_known = process_has_sent(plan->request->processes[i], record);
 	}
 	return is_known && ac_plan_find_sender(plan, offset, record) == NULL;
+}
+
+bool ac_plan_awaits_inlet(const struct ac_plan *plan, const struct ps_record *record)
+{
+	const size_t prefix = strlen(AC_INLET_BY);
+	if (!rt_bytes_has_prefix(record->by, AC_INLET_BY)) {
+		return false;
+	}
+	const struct rt_bytes name =
+		rt_bytes_of(record->by.data + prefix, record->by.size - prefix);
+	for (size_t i = 0; i < plan->request->n_late_inlets; i++) {
+		const Troupe__Sweeps__LateInlet *late = plan->request->late_inlets[i];
+		if (record->time_ms >= late->since_ms &&
+			(late->name[0] == '\0' || rt_bytes_is(name, late->name))) {
+			return true;
+		}
+	}
+	return false;
 }
 
 void ac_plan_note_stops(struct ac_plan *plan, uint64_t offset, const struct ps_record *record)

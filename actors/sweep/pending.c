@@ -130,8 +130,11 @@ static bool pending_visit(void *arg, const struct ps_timer_row *row)
 	const struct rt_bytes pid = ac_pending_entity_of(&row->timer);
 	struct rt_bytes type, id;
 	bool holds = false;
-	if (pid.size > 0 &&
-		ac_subjects_find_sender(&plan->subjects, row->timer.metadata, NULL) != NULL) {
+	if (rt_bytes_is(row->timer.queue, AC_REPLACING_QUEUE)) {
+		/* The import's input may have the values, although the entity has no events now. */
+		ac_plan_spare(plan, row->timer.what, AC_BEING_REPLACED);
+	} else if (pid.size > 0 &&
+		   ac_subjects_find_sender(&plan->subjects, row->timer.metadata, NULL) != NULL) {
 		holds = true;
 	} else if (pid.size > 0 && ac_pending_has_values(&plan->subjects.marks, &row->timer)) {
 		walk->err = pending_judge(plan, row, &holds);
@@ -168,6 +171,9 @@ rt_err ac_pending_survey(struct ac_plan *plan)
 			!ac_plan_ends_history(plan, entity->pid)) {
 			RT_TRY(pending_walk_rows(plan, entity->pid));
 		}
+	}
+	if (plan->request->n_subjects > 0) {
+		RT_TRY(pending_walk_rows(plan, rt_bytes_str(AC_REPLACING_PID)));
 	}
 	return pending_walk_rows(plan, rt_bytes_str(AC_EFFECTS_PID));
 }

@@ -46,7 +46,7 @@ struct ac_plan_entity {
 	uint64_t first_ms; /* time of its first event since its last carry command, or 0 */
 	/* time of the entity's last event that is not from a carry command, or 0 */
 	uint64_t last_ms;
-	bool may_be_repeated; /* The sender of an inlet's message may still retry it. */
+	bool may_be_repeated; /* An inlet may still get one of its messages again. */
 	/* malloc'd: hashed ids of the people whose personal data it last held (owners.h) */
 	struct rt_bytes owners;
 	bool is_awaited; /* an unfinished saga needs records that were due for removal */
@@ -160,6 +160,8 @@ bool ac_plan_is_unread_notice(
  * event. */
 bool ac_plan_is_old_step(
 	const struct ac_plan *plan, uint64_t offset, const struct ps_record *record);
+/* Returns true if the record is the command of an inlet that may read its message again. */
+bool ac_plan_awaits_inlet(const struct ac_plan *plan, const struct ps_record *record);
 /* Returns true if the entity is deleted, and the sweep removes its history. */
 bool ac_plan_ends_history(const struct ac_plan *plan, struct rt_bytes pid);
 

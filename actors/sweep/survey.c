@@ -203,6 +203,27 @@ static bool survey_note_owners(
 	return tells;
 }
 
+/* Keeps a retention rule from the events by which an inlet recognizes a repeated message. */
+static void survey_note_repeats(
+	struct ac_plan *plan, struct ac_plan_entity *entity, const struct ps_record *record)
+{
+	const Troupe__Sweeps__Rule *rule = entity->rule;
+	if (entity->may_be_repeated || rule == NULL || !ps_id_is_lasting(record->command_id)) {
+		return;
+	}
+	const bool is_recent =
+		record->time_ms > survey_ago_ms(plan, AC_INLET_RETRY_DAYS * (uint64_t)AC_DAY_MS);
+	entity->may_be_repeated = is_recent || ac_plan_awaits_inlet(plan, record);
+	if (entity->may_be_repeated && !is_recent && !ac_sweep_rewrites(plan->request) &&
+		plan->request->entity[0] == '\0' && !plan->request->retracted &&
+		record->time_ms <=
+			survey_ago_ms(plan, rule->keep_ms != 0 ? rule->keep_ms : rule->idle_ms)) {
+		ac_plan_spare(plan, record->pid,
+			"its events stay until %.*s has caught up; see `troupe inlet list`",
+			RT_BYTES_ARG(record->by));
+	}
+}
+
 static rt_err survey_note_events(
 	struct ac_plan *plan, uint64_t offset, const struct ps_record *record, struct rt_bytes type)
 {
@@ -232,10 +253,7 @@ static rt_err survey_note_events(
 							   : entity->last_ms;
 	} else {
 		entity->last_ms = ac_copy_written_ms(record);
-		entity->may_be_repeated |=
-			ps_id_is_lasting(record->command_id) &&
-			record->time_ms >
-				survey_ago_ms(plan, AC_INLET_RETRY_DAYS * (uint64_t)AC_DAY_MS);
+		survey_note_repeats(plan, entity, record);
 		entity->first_ms = entity->first_ms != 0 ? entity->first_ms : entity->last_ms;
 		if (rule != NULL && rule->keep_ms != 0 &&
 			entity->last_ms <= survey_ago_ms(plan, rule->keep_ms)) {

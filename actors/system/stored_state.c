@@ -3,6 +3,7 @@
 #include "actors/system/stored_state.h"
 
 #include "actors/access/access.h"
+#include "actors/call/copy_command.h"
 #include "actors/call/inlet_calls.h"
 #include "actors/call/sweep_calls.h"
 #include "actors/call/timer_calls.h"
@@ -44,6 +45,7 @@ const struct ac_stored_kind ac_stored_kinds[] = {
 	KIND(RECORD, "sweep", KEEPS, WHEN_ENDED, NOTHING),
 	KIND(RECORD, "patch", ADJUSTS, WHEN_ENDED, NOTHING),
 
+	KIND(SHARD, AC_JOURNAL_TYPE "|" AC_INLET_ARRIVALS "*", KEEPS, KEEPS, NOTHING),
 	KIND(SHARD, AC_JOURNAL_TYPE "|*", KEEPS, WHEN_ENDED, CHANGES),
 	KIND(SHARD, "$timers|all", KEEPS, WHEN_ENDED, NAMES),
 	KIND(SHARD, AC_RUNS_PID, ADJUSTS, WHEN_ENDED, NAMES),
@@ -51,6 +53,7 @@ const struct ac_stored_kind ac_stored_kinds[] = {
 	KIND(SHARD, AC_CONSUMERS_TYPE "|*", KEEPS, WHEN_ENDED, NOTHING),
 	KIND(SHARD, AC_INLETS_TYPE "|*", KEEPS, WHEN_ENDED, NAMES),
 	KIND(SHARD, AC_REMOVAL_LOG_PID, KEEPS, WHEN_ENDED, NOTHING),
+	KIND(SHARD, AC_REPLACING_PID, KEEPS, WHEN_ENDED, NAMES),
 	KIND(SHARD, "*", KEEPS, BY_RULE, CHANGES),
 
 	KIND(ROW, "", ADJUSTS, WHEN_ENDED, NAMES),
@@ -62,6 +65,7 @@ const struct ac_stored_kind ac_stored_kinds[] = {
 	KIND(ROW, "$positions", KEEPS, WHEN_ENDED, NOTHING),
 	KIND(ROW, AC_INLETS_TYPE, KEEPS, WHEN_ENDED, NAMES),
 	KIND(ROW, AC_REMOVAL_LOG_QUEUE, KEEPS, KEEPS, NOTHING),
+	KIND(ROW, AC_REPLACING_QUEUE, KEEPS, WHEN_ENDED, NAMES),
 	KIND(ROW, "*", ADJUSTS, WHEN_ENDED, NAMES),
 
 	KIND(FAMILY, "log", KEEPS, FOLLOWS, CHANGES),

@@ -1,9 +1,11 @@
 /*
- * load.c - reads a shard's locks and verdicts before it serves under a new leader.
+ * load.c - reads a shard's locks and verdicts, and the holds of imports, before it serves under a new
+ * leader.
  *
  * The rows in the store reflect the log up to the index watermark. The later records are read as
  * well, so that a change of leader does not wait for the indexer.
  */
+#include "actors/entity/import_hold.h"
 #include "actors/together/together_core.h"
 #include "persistence/index/timer_rows.h"
 #include "persistence/pid_table.h"
@@ -67,7 +69,8 @@ static bool load_visit_record(void *arg, uint64_t offset, struct rt_bytes bytes)
 		return false;
 	}
 	while (ps_timers_next(&record.timers, &row.packed, &row.timer)) {
-		if (rt_bytes_is(row.timer.pid, PS_TOGETHER_PID)) {
+		if (rt_bytes_is(row.timer.pid, PS_TOGETHER_PID) ||
+			rt_bytes_is(row.timer.pid, AC_REPLACING_PID)) {
 			(void)load_visit_row(load, &row);
 		}
 	}
@@ -88,6 +91,10 @@ static void load_work(struct ps_job *job, struct ps_store *store)
 		load->err = RT_OK;
 		rt_err err =
 			ps_timers_named(&walk, rt_bytes_str(PS_TOGETHER_PID), (struct rt_bytes){0});
+		if (err == RT_OK) {
+			err = ps_timers_named(
+				&walk, rt_bytes_str(AC_REPLACING_PID), (struct rt_bytes){0});
+		}
 		if (err == RT_OK && indexed < load->timers_upto) {
 			err = ps_store_read(store, load->index, indexed + 1, load->timers_upto,
 				load_visit_record, load, &load->info);
@@ -195,7 +202,9 @@ static void load_take_row(
 	struct ps_together verdict;
 	struct ps_timer timer;
 	bool good = ps_timer_decode(row->packed, &timer);
-	if (good && timer.payload.size == 0) {
+	if (good && rt_bytes_is(timer.queue, AC_REPLACING_QUEUE)) {
+		ac_import_hold_adopt(shard, &timer);
+	} else if (good && timer.payload.size == 0) {
 		good = ps_together_unpack(timer.what, &verdict) &&
 		       verdict.cause_shard < together->options.shard_count;
 		if (good) {

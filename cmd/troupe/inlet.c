@@ -8,6 +8,7 @@
 #include "cmd/troupe/format.h"
 #include "cmd/troupe/map_option.h"
 #include "cmd/troupe/outlet.h"
+#include "cmd/troupe/sweep/sweep.h"
 #include "cmd/troupe/table.h"
 #include "proto/pack.h"
 #include "proto/validate.h"
@@ -241,6 +242,19 @@ static enum tr_exit inlet_check_names(
 	return code;
 }
 
+static enum tr_exit inlet_check_retention(
+	const struct tr_options *options, Troupe__Inlets__Ask *ask)
+{
+	const struct tr_sweep_call call = {"Rules", NULL, &troupe__sweeps__rules__descriptor};
+	struct troupe_client *client = tr_client_open(options);
+	Troupe__Sweeps__Rules *rules = NULL;
+	const enum tr_exit code = tr_sweep_call(options, client, &call, (void **)&rules);
+	troupe_client_close(client);
+	ask->expires = code == TR_DONE && rules->n_rules > 0;
+	troupe__sweeps__rules__free_unpacked(rules, NULL);
+	return code;
+}
+
 enum tr_exit tr_inlet_add(const struct tr_options *options)
 {
 	Troupe__Inlets__Inlet inlet = TROUPE__INLETS__INLET__INIT;
@@ -268,6 +282,9 @@ enum tr_exit tr_inlet_add(const struct tr_options *options)
 		code = TR_FAIL(TR_USAGE, "%s", info.text);
 	}
 	code = code == TR_DONE && !options->force ? inlet_check_names(options, &inlet) : code;
+	if (code == TR_DONE && !options->force && !ac_inlet_is_webhook(&inlet)) {
+		code = inlet_check_retention(options, &ask);
+	}
 	code = code == TR_DONE ? inlet_call(options, "Add", &ask, &listing) : code;
 	code = code == TR_DONE ? inlet_await(options, false, &listing) : code;
 	if (listing != NULL && listing->n_inlets == 1) {

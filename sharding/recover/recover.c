@@ -55,6 +55,7 @@ struct recovery {
 	/* NULL unless a backup is being restored. In a restore, an empty log does not mean that
 	 * records were lost. */
 	const struct sh_restored *restored;
+	uint32_t paused_inlets;
 	struct sh_meta_log kept; /* the meta group's new log */
 };
 
@@ -302,9 +303,12 @@ static rt_err keep_positions(struct recovery *recovery, struct rt_errinfo *info)
 	}
 	struct rt_byte_list *inlets = &recovery->runs.rows[AC_INLETS_SHARD];
 	const uint32_t before = inlets->count;
-	RT_TRY(positions->replicated
-			? sh_inlets_recover(recovery->store, recovery->last, inlets, info)
-			: RT_OK);
+	const bool pauses = recovery->restored != NULL && recovery->restored->precedes_erasure;
+	if (pauses || positions->replicated) {
+		RT_TRY(sh_inlets_recover(recovery->store, recovery->last,
+			pauses ? SH_INLETS_PAUSE : SH_INLETS_REWIND, inlets, info));
+	}
+	recovery->paused_inlets = pauses ? inlets->count - before : 0;
 	recovery->runs.record_count += inlets->count - before;
 	RT_TRY(sh_settings_find(recovery->store, &recovery->settings, info));
 	struct sh_meta_log *kept = &recovery->kept;
@@ -391,6 +395,7 @@ static rt_err recover_run(struct recovery recovery, bool accept_missing, struct 
 	}
 	if (err == RT_OK) {
 		memcpy(out->cluster, recovery.self.cluster, sizeof(out->cluster));
+		out->paused_inlets = recovery.paused_inlets;
 		out->runs = recovery.runs.counts;
 	}
 	recover_done(&recovery);

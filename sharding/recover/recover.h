@@ -33,6 +33,7 @@ struct sh_recovered {
 	uint32_t missing_count;
 	struct sh_torn torn; /* partly lost transactions; the caller clears torn.listed */
 	struct sh_recovered_runs runs;
+	uint32_t paused_inlets;
 };
 
 /* Recovers the store in one synced batch, so that either everything changes or nothing does. If
@@ -51,6 +52,7 @@ struct sh_restored {
 	 * erasure receipts are taken. later.read is NULL if there is no such backup. */
 	struct sh_meta_source later;
 	const struct ps_pid_table *untold; /* see sh_tables_records (recover_tables.h) */
+	bool precedes_erasure; /* An erasure or a redaction follows the restore point. */
 };
 /* Like sh_recover with accept_missing, for a restored backup. */
 RT_NODISCARD rt_err sh_recover_restored(struct ps_store *store, const struct sh_restored *restored,

@@ -1,4 +1,4 @@
-/* recover_inlets.c - undoes the positions and redrives that were stored after a lost command. */
+/* recover_inlets.c - finds the last valid rows of the inlets in their log, and adjusts them. */
 #include "sharding/recover/recover_inlets.h"
 
 #include <stdio.h>
@@ -6,8 +6,12 @@
 #include "actors/call/inlet_calls.h"
 #include "persistence/index/timer_rows.h"
 #include "persistence/pid_table.h"
+#include "proto/inlets.pb-c.h"
+#include "proto/pack.h"
 #include "proto/shard_offsets.h"
+#include "proto/validate.h"
 #include "runtime/base/assert.h"
+#include "sharding/shard.h"
 
 struct inlet_row_history {
 	struct rt_bytes key;
@@ -19,7 +23,7 @@ struct inlets_search {
 	const uint64_t *last;
 	uint32_t shard_count;
 	bool is_torn;     /* a record of an inlet has lost a cause */
-	bool lacks_shard; /* A sweep may have removed the causes in it, so all records count as torn. */
+	bool lacks_shard; /* A sweep may have removed the causes in it, so all redrives are undone. */
 	struct ps_pid_table rows;
 };
 
@@ -36,7 +40,9 @@ static void inlets_search_take_row(struct inlets_search *search, const struct ps
 		key, sizeof(key), "%.*s|%.*s", RT_BYTES_ARG(timer->pid), RT_BYTES_ARG(timer->name));
 	struct inlet_row_history *row = ps_pid_table_put(&search->rows, rt_bytes_str(key));
 	const bool is_position = rt_bytes_is(timer->name, "position"), is_set = timer->due_ms != 0;
-	row->is_undone = (search->is_torn || search->lacks_shard) && is_position == is_set;
+	row->is_undone = is_position ? is_set && search->is_torn
+				     : !is_set && !rt_bytes_is(timer->name, "settings") &&
+					       (search->is_torn || search->lacks_shard);
 	if (!row->is_undone) {
 		rt_bytes_free(row->packed);
 		row->packed = is_set ? inlets_search_pack(timer) : (struct rt_bytes){0};
@@ -61,12 +67,12 @@ static bool inlets_search_visit(void *arg, uint64_t offset, struct rt_bytes byte
 	if (is_of_inlet && record.depends_on.size > 0 &&
 		pr_shard_offsets_parse(record.depends_on, search->shard_count, &causes) == NULL) {
 		for (uint32_t i = 0; i < causes.count; i++) {
-			search->is_torn |= causes.at[i].offset > search->last[causes.at[i].shard];
+			const uint64_t last = search->last[causes.at[i].shard];
+			search->is_torn |= last != 0 && causes.at[i].offset > last;
 		}
 	}
 	while (ps_timers_next(&record.timers, &packed, &timer)) {
-		if (rt_bytes_has_prefix(timer.pid, AC_INLETS_TYPE "|") &&
-			!rt_bytes_is(timer.name, "settings")) {
+		if (rt_bytes_has_prefix(timer.pid, AC_INLETS_TYPE "|")) {
 			search->is_torn &=
 				is_of_inlet; /* Otherwise an earlier recovery wrote it. */
 			inlets_search_take_row(search, &timer);
@@ -75,8 +81,53 @@ static bool inlets_search_visit(void *arg, uint64_t offset, struct rt_bytes byte
 	return true;
 }
 
-rt_err sh_inlets_recover(struct ps_store *store, const uint64_t *last, struct rt_byte_list *rows,
-	struct rt_errinfo *info)
+static void inlets_add_changed(
+	struct rt_byte_list *rows, struct ps_timer row, const ProtobufCMessage *value)
+{
+	row.what = pr_pack(value);
+	rt_byte_list_add(rows, inlets_search_pack(&row));
+	rt_bytes_free(row.what);
+}
+
+/* Adds a position from which the inlet reads its topic again for the lost shards, including those
+ * of an earlier recovery that it has not finished. */
+static void inlets_search_rewind(
+	const struct inlets_search *search, const struct ps_timer *row, struct rt_byte_list *rows)
+{
+	Troupe__Inlets__Position *old =
+		pr_validate_unpack_large(&troupe__inlets__position__descriptor, NULL, row->what);
+	protobuf_c_boolean lost[SH_SHARDS_MAX];
+	if (old == NULL) {
+		return;
+	}
+	Troupe__Inlets__Position next = *old;
+	for (next.lost = lost, next.n_lost = 0; next.n_lost < search->shard_count; next.n_lost++) {
+		lost[next.n_lost] = search->last[next.n_lost] == 0 ||
+				    (next.n_lost < old->n_lost && old->lost[next.n_lost]);
+	}
+	if (old->n_lost == 0) {
+		next.passed = old->partitions;
+		next.n_passed = old->n_partitions;
+	}
+	next.n_partitions = 0;
+	inlets_add_changed(rows, *row, &next.base);
+	troupe__inlets__position__free_unpacked(old, NULL);
+}
+
+static void inlets_pause_reader(const struct ps_timer *row, struct rt_byte_list *rows)
+{
+	Troupe__Inlets__Inlet *settings =
+		pr_validate_unpack_large(&troupe__inlets__inlet__descriptor, NULL, row->what);
+	if (settings != NULL && settings->removed_ms == 0 &&
+		!rt_bytes_has_prefix(rt_bytes_str(settings->from), AC_INLET_WEBHOOK)) {
+		settings->paused = true;
+		inlets_add_changed(rows, *row, &settings->base);
+	}
+	troupe__inlets__inlet__free_unpacked(settings, NULL);
+}
+
+rt_err sh_inlets_recover(struct ps_store *store, const uint64_t *last, enum sh_inlets_change change,
+	struct rt_byte_list *rows, struct rt_errinfo *info)
 {
 	struct inlets_search search = {.last = last,
 		.shard_count = ps_store_shard_count(store),
@@ -92,11 +143,22 @@ rt_err sh_inlets_recover(struct ps_store *store, const uint64_t *last, struct rt
 			: ps_store_read(store, AC_INLETS_SHARD, first, last[AC_INLETS_SHARD],
 				  inlets_search_visit, &search, info);
 	for (size_t cursor = 0; (row = ps_pid_table_next(&search.rows, &cursor)) != NULL;) {
-		if (row->is_undone && row->packed.size > 0) {
-			rt_byte_list_add(rows, row->packed);
-		} else {
-			rt_bytes_free(row->packed);
+		struct rt_bytes rest = row->packed, packed;
+		struct ps_timer timer;
+		if (!ps_timers_next(&rest, &packed, &timer)) {
+			continue;
 		}
+		if (change == SH_INLETS_PAUSE) {
+			if (rt_bytes_is(timer.name, "settings")) {
+				inlets_pause_reader(&timer, rows);
+			}
+		} else if (search.lacks_shard && timer.due_ms != 0 &&
+			   rt_bytes_is(timer.name, "position")) {
+			inlets_search_rewind(&search, &timer, rows);
+		} else if (row->is_undone) {
+			rt_byte_list_add(rows, rt_bytes_dup(row->packed));
+		}
+		rt_bytes_free(row->packed);
 	}
 	ps_pid_table_clear(&search.rows);
 	return err == RT_E_CORRUPT ? RT_OK : err; /* Damage does not prevent a recovery. */

@@ -9,8 +9,15 @@
 
 #include "sharding/recover/recover_runs.h"
 
+enum sh_inlets_change {
+	SH_INLETS_REWIND,
+	/* For a restore to before an erasure: adds one row for each inlet that reads a topic, which
+	 * would bring the erased values back. */
+	SH_INLETS_PAUSE
+};
+
 /* Adds the timer rows for the inlets' shard to `rows`. last[shard] is the end of each log. */
 RT_NODISCARD rt_err sh_inlets_recover(struct ps_store *store, const uint64_t *last,
-	struct rt_byte_list *rows, struct rt_errinfo *info);
+	enum sh_inlets_change change, struct rt_byte_list *rows, struct rt_errinfo *info);
 
 #endif

@@ -1,6 +1,7 @@
 /* region_status.c - prints a region's part of the node's status as JSON. */
 
 #include "actors/entity/entity.h"
+#include "actors/entity/import_hold.h"
 #include "proto/status_fields.h"
 #include "sharding/cluster/cluster.h"
 #include "sharding/region/region_core.h"
@@ -36,15 +37,31 @@ uint32_t sh_region_leaderless(const struct sh_region *region)
 	return unknown;
 }
 
+static void region_status_add_blocked(
+	struct pr_buffer *out, size_t index, struct rt_bytes pid, const char *reason)
+{
+	pr_buffer_str(out, index == 0 ? "{" : ",{");
+	pr_json_bytes(out, PR_FIELD(entity), pid);
+	pr_json_text(out, PR_FIELD(reason), reason);
+	pr_buffer_str(out, "}");
+}
+
 void sh_region_quarantined(struct sh_region *region, struct pr_buffer *out)
 {
+	const struct ac_entity *entity;
+	size_t count = 0;
 	pr_buffer_str(out, "[");
-	const struct ac_entity *first = LIST_FIRST(&region->host.quarantined), *e;
-	LIST_FOREACH (e, &region->host.quarantined, quarantine) {
-		pr_buffer_str(out, e == first ? "{" : ",{");
-		pr_json_bytes(out, PR_FIELD(entity), ac_entity_pid(e));
-		pr_json_text(out, PR_FIELD(reason), e->reason);
-		pr_buffer_str(out, "}");
+	LIST_FOREACH (entity, &region->host.quarantined, quarantine) {
+		region_status_add_blocked(out, count++, ac_entity_pid(entity), entity->reason);
+	}
+	for (uint32_t i = 0; i < region->host.shard_cap; i++) {
+		if (region->host.shards[i] == NULL) {
+			continue;
+		}
+		const struct rt_bytes held = ac_import_hold_find_abandoned(region->host.shards[i]);
+		if (held.size > 0) {
+			region_status_add_blocked(out, count++, held, AC_BEING_REPLACED);
+		}
 	}
 	pr_buffer_str(out, "]");
 }

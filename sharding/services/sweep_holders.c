@@ -1,13 +1,15 @@
 /* sweep_holders.c - collects what keeps a sweep from removing records, to be sent to the shards'
- * leaders: the schedules, and the consumers with their positions. A position only advances, so a
- * stale position does no harm. */
+ * leaders: the schedules, and the inlets and consumers with their positions. A position only
+ * advances, so a stale position does no harm. */
 #include <stdio.h>
 
+#include "actors/call/inlet_calls.h"
 #include "actors/call/owners.h"
 #include "actors/call/timer_calls.h"
 #include "actors/system/progress.h"
 #include "actors/system/run_rows.h"
 #include "proto/consumers.pb-c.h"
+#include "proto/inlets.pb-c.h"
 #include "proto/position.h"
 #include "proto/timers.pb-c.h"
 #include "runtime/base/array.h"
@@ -16,7 +18,8 @@
 #include "runtime/base/hash.h"
 #include "sharding/services/sweep_job.h"
 
-#define UNNAMED        "-" /* database name for a projection whose SDK reports none */
+#define UNNAMED        "-"      /* database name for a projection whose SDK reports none */
+#define CLOCKS_MS      3600000u /* how far the nodes' clocks may differ */
 #define SCHEDULES_PAGE 1000u
 /* The most entities with a schedule to list in a sweep's request, so that they fit into one call
  * together with the people to erase. */
@@ -241,6 +244,55 @@ static void sweep_job_take_registry(struct sh_sweep_job *job)
 	}
 }
 
+/* ---- inlets ---- */
+
+static void sweep_job_add_inlet(struct sh_sweep_job *job, const char *name, uint64_t since_ms)
+{
+	Troupe__Sweeps__LateInlet *late = sh_sweep_job_alloc(job, sizeof(*late));
+	troupe__sweeps__late_inlet__init(late);
+	late->name = (char *)(uintptr_t)name;
+	late->since_ms = since_ms;
+	job->start.late_inlets[job->start.n_late_inlets++] = late;
+}
+
+/* Lists the inlets that are over a day behind. Sweeps keep all newer commands of inlets anyway. */
+static void sweep_job_take_inlets(void *owner, const struct ac_call *call)
+{
+	struct sh_sweep_job *job = owner;
+	const Troupe__Inlets__Listing *listing =
+		sh_sweep_job_unpack_reply(job, call, &troupe__inlets__listing__descriptor);
+	job->start.late_inlets = sh_sweep_job_alloc(job, AC_INLETS_MAX * sizeof(void *));
+	if (listing == NULL) {
+		sweep_job_add_inlet(job, "", 0);
+	}
+	for (size_t i = 0; listing != NULL && i < listing->n_inlets && i < AC_INLETS_MAX; i++) {
+		const Troupe__Inlets__Status *inlet = listing->inlets[i];
+		if (inlet->settled_ms > CLOCKS_MS &&
+			inlet->settled_ms + AC_DAY_MS < job->start.time_ms) {
+			const uint64_t since_ms = inlet->settled_ms - CLOCKS_MS;
+			sweep_job_add_inlet(job, inlet->name, since_ms);
+			job->start.keeps_tombstones |=
+				since_ms + AC_TOMBSTONE_MS < job->start.time_ms;
+		}
+	}
+	sh_sweep_job_call_table(job, AC_CONSUMER_REGISTRY_ID, NULL, sweep_job_take_registry);
+}
+
+static void sweep_job_read_inlets(struct sh_sweep_job *job)
+{
+	const struct pr_call in = {.kind = TROUPE__KIND__KIND_QUERY,
+		.type = rt_bytes_str(AC_INLETS_TYPE),
+		.id = rt_bytes_str("all"),
+		.name = rt_bytes_str("List")};
+	job->start.n_late_inlets = 0;
+	if (ac_feature_is_on(job->sweeps->node->registry, AC_FEATURE_INLETS)) {
+		ac_request_send(&job->sweeps->port, &job->request, &in, sweep_job_take_inlets, job);
+	} else {
+		sh_sweep_job_call_table(
+			job, AC_CONSUMER_REGISTRY_ID, NULL, sweep_job_take_registry);
+	}
+}
+
 /* ---- schedules ---- */
 
 static void sweep_job_read_schedules(struct sh_sweep_job *job, char *after);
@@ -270,7 +322,7 @@ static void sweep_job_take_schedules(void *owner, const struct ac_call *call)
 		qsort(start->scheduled, start->n_scheduled, sizeof(uint64_t), rt_compare_u64);
 	}
 	start->time_ms = rt_clock_wall_ms() + rt_clock_skipped_ms();
-	sh_sweep_job_call_table(job, AC_CONSUMER_REGISTRY_ID, NULL, sweep_job_take_registry);
+	sweep_job_read_inlets(job);
 }
 
 static void sweep_job_read_schedules(struct sh_sweep_job *job, char *after)

@@ -21,7 +21,7 @@ sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 from cli import DONE, REFUSED, UNAVAILABLE, USAGE, run_troupe  # noqa: E402
 from effects import LOOPBACK  # noqa: E402
 from importing import THEN, Importing, account, as_json, counts, without  # noqa: E402
-from node import trouped  # noqa: E402
+from node import Node, trouped, until  # noqa: E402
 from people import Person, directory  # noqa: E402
 from programs import start_worker  # noqa: E402
 from receiver import Receiver  # noqa: E402
@@ -65,6 +65,11 @@ class Values(Importing):
         numbers = '{"at":1583323200.123456,"sum":12345678901234567.89,"n":4611686018427387905}'
         self.load(as_json([{**account(self.id, 1)[0], "metadata": "M"}]).replace('"M"', numbers))
         self.assertEqual(self.events()[0]["metadata"], json.loads(numbers, parse_float=str, parse_int=str))
+
+    def test_a_last_cell_that_may_be_cut_off_is_named(self):
+        head = f"type,event,timeMs,data,id\naccount,AccountOpened,{THEN},{{}},"
+        self.assertEqual([self.load(head + end).err for end in (self.id + "\n", f'"{self.id}"')], ["", ""])
+        self.assertRegex(self.load(head + self.id).err, "line 2.*cut off")
 
     def test_a_date_without_signs_is_no_unix_time(self):
         self.rejects([{**without(account(self.id, 1), "timeMs")[0], "time": "202003041200"}], "202003041200")
@@ -184,6 +189,44 @@ class WithWorkers(Importing):
         self.node.wait_until_idle()
         rows = sqlite3.connect(self.directory + "/view").execute("SELECT text FROM notes ORDER BY rowid")
         self.assertEqual([int(text) for text, in rows], list(range(60)))
+
+
+class Interrupted(Importing):
+    def interrupt(self):
+        """Leaves account/a without events, as an import does that ends between its sweep and its writes."""
+        listens = threading.Event()
+        hook = self.enterContext(Receiver(lambda sent: 200 if b"$Deleted" not in sent.body or listens.wait(60) else 0))
+        self.load(account("a", 2, ref="wrong"))
+        self.call("outlet", "add", "out", "--to", hook.url())
+        until(self, lambda: "are deleted" in self.load(account("a", 2, ref="Ann"), "--replace", "--timeout", "1",
+                                                       code=UNAVAILABLE).err)
+        listens.set()
+        until(self, lambda: run_troupe("sweep", "--now", url=self.node.url) and
+              not self.call("feed", "--deletions").lines)
+
+    def test_the_hold_outlasts_the_leader_and_a_failed_second_run(self):
+        self.node = self.enterContext(Node(args=["--shards", "2", *LOOPBACK]))
+        self.interrupt()
+        self.node.kill9()
+        self.node.start()
+        self.load(account("b", 2))
+        self.call("outlet", "pause", "out")
+        self.load(account("a", 2, ref="Ann") + account("b", 2, ref="other"), "--replace", code=UNAVAILABLE)
+        self.call("send", "account/b", "Deposit", '{"amount": 1}')
+        for words in ("send", "account/a", "Open"), ("query", "account/a", "GetBalance"):
+            self.assertIn("is replacing", self.call(*words, "--timeout", "500ms", code=UNAVAILABLE).err)
+        self.assertIn("is replacing", self.call("erase", "account/a", "--why", "asked", code=REFUSED).err)
+        self.load(account("a", 2, ref="Ann"), "--replace")
+        self.node.restart()
+        self.assertEqual(self.call("send", "account/a", "Deposit", '{"amount": 1}').answer["seq"], 3)
+
+    def test_an_abandoned_hold_raises_an_alert(self):
+        os.environ["TROUPED"] = trouped()
+        self.node = self.enterContext(TestNode(options=["--examples", "yes", *LOOPBACK]))
+        self.interrupt()
+        self.assertNotIn("is replacing", run_troupe("status", "--json", url=self.node.url).out)
+        self.node.advance(timedelta(minutes=11))
+        until(self, lambda: "account/a accepts no calls" in run_troupe("status", "--json", url=self.node.url).out)
 
 
 # Both workers show each value as text, or as the bits of its double.

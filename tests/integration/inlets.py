@@ -8,16 +8,19 @@ import tempfile
 import time
 import unittest
 from concurrent.futures import ThreadPoolExecutor
+from datetime import timedelta
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
+sys.path.insert(1, os.path.join(sys.path[0], "../../sdk/python"))
 
 from cli import DONE, REFUSED, UNAVAILABLE, USAGE, run_troupe  # noqa: E402
 from cluster import ClusterTest  # noqa: E402
 from effects import save  # noqa: E402
-from node import Node, troupe, until  # noqa: E402
+from node import Node, troupe, trouped, until  # noqa: E402
 from programs import start_worker  # noqa: E402
 from safe import SafeNode, wire  # noqa: E402
 from scrape import scrape  # noqa: E402
+from troupe.testing import TestNode  # noqa: E402
 from webhook_sender import SECRET, deliver, post, signed  # noqa: E402
 
 KINDS = "standard", "stripe", "github"
@@ -175,6 +178,49 @@ class OneNode(Calls, unittest.TestCase):
         self.call("keep", "account", "forever", "--idle", "1s")
         until(self, lambda: self.call("sweep", "--now") and '"d"' not in self.call("entities", "account").out)
         self.assertEqual([one["id"] for one in self.call("entities", "account").lines], ["c"])
+
+    def start_with_clock(self):
+        os.environ["TROUPED"] = trouped()
+        self.node = self.enterContext(TestNode(options=["--examples", "yes", *self.secrets()]))
+        self.node.http = "127.0.0.1", int(self.node.http.rpartition(":")[2])
+        self.node.log = str
+        self.call("keep", "account", "forever", "--idle", "1d")
+
+    def test_a_repeat_that_names_another_entity_is_parked(self):
+        self.add_inlet()
+        self.assertEqual([self.pay("m1", 1), self.pay("m1", 1, attempt=2), self.pay("m1", 1, "b")],
+                         ["accepted", "accepted", "parked"])
+        self.call("inlet", "redrive", "pay", "--all", code=REFUSED)
+        self.assertEqual([self.amounts(), self.amounts("b")], [[1], []])
+        self.call("inlet", "redrive", "pay", "m1")
+        self.assertEqual(self.amounts("b"), [1])
+
+    def test_a_repeat_whose_events_have_expired_is_parked(self):
+        self.start_with_clock()
+        self.add_inlet({"entity": "account/{id}", "command": "Open"})
+        self.pay("c", 0)
+        self.node.advance(timedelta(days=40))
+        until(self, lambda: self.call("sweep", "--now") and not self.call("feed", "--deletions").lines)
+        self.assertEqual([self.pay("c", 0), self.pay("d", 0)], ["parked", "accepted"])
+        self.call("keep", "account", "forever")
+        self.node.advance(timedelta(days=5))
+        self.assertEqual(self.pay("d", 0), "accepted")
+        self.assertEqual([one["id"] for one in self.call("feed").lines], ["d"])
+
+    def test_a_restore_to_before_an_erasure_pauses_the_inlets_from_kafka(self):
+        with wire.RetryingClient(self.node.url) as client:
+            for name, source in ("topic", "kafka://nowhere.test:1/t"), ("pay", "webhook:standard"):
+                client.command("$inlets", name, "Add", {"inlet": {"from": source, "map": json.dumps(DEPOSIT)}})
+        backup = self.directory + "/backup"
+        self.call("backup", backup, "--no-throttle")
+        self.call("send", "account/a", "Deposit", '{"amount": 1, "ref": "Ann"}')
+        run_troupe("erase", "account/a", "--why", "asked", url=self.node.url)
+        self.call("backup", backup, "--no-throttle")
+        self.assertEqual([self.call("restore", backup, "--backup", n, "--data", backup + n, "--json")
+                          .answer["heldInlets"] for n in "12"], [1, 0])
+        self.start(data=backup + "1")
+        self.assertEqual([one["name"] for one in self.call("inlet", "list").lines if one["state"] == "paused"],
+                         ["topic"])
 
     def test_removed_inlets_give_way_to_new_ones(self):
         inlet = {"from": "webhook:github", "map": json.dumps(DEPOSIT)}

@@ -1,21 +1,25 @@
 #!/usr/bin/env python3
 """Inlets and public events against a real Kafka broker, and what an inlet assumes of librdkafka's consumer.
 
-The messages come from confluent-kafka, which `make interop-kafka` puts into PYTHONPATH.
+The messages come from confluent-kafka, which `make interop-kafka` puts into PYTHONPATH with the Python package.
 """
 import json
 import os
 import signal
+import time
 import unittest
+from datetime import timedelta
 
 import kafka_outlets as base
 from cli import run_troupe
+from cluster import ClusterTest
 from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewPartitions
 from issuer import Issuer
 from kafka_outlets import login, setUpModule  # noqa: F401
-from node import Node, let_the_clock_move
+from node import Node, let_the_clock_move, trouped, until
 from programs import start_worker
+from troupe.testing import TestNode
 
 RULE = '{"entity": "account/{key}", "command": "Deposit", "data": {"amount": "{value}"}}'
 
@@ -136,15 +140,21 @@ class Inlets(base.OutletTest):
         self.inlet("skip")
         self.expect(1, 2, 3, 4, 5)
 
-    def test_a_new_topic_is_noticed_without_a_new_connection(self):
+    def test_a_new_topic_with_older_timestamps_is_noticed(self):
+        self.test_a_new_topic_is_noticed_without_a_new_connection(1000, 2000)
+
+    def test_a_new_topic_with_newer_past_timestamps_is_noticed(self):
+        self.test_a_new_topic_is_noticed_without_a_new_connection(2000, 1000)
+
+    def test_a_new_topic_is_noticed_without_a_new_connection(self, first_age=0, second_age=0):
         self.begin()
         self.add()
-        self.produce(1, 2)
+        self.produce(1, 2, timestamp=int((time.time() - first_age) * 1000))
         self.wait_saved(2)
         self.node.signal(signal.SIGSTOP)
         base.broker.ask("delete", topic=self.topic)
         base.broker.create(self.topic)
-        self.produce(3, 4, 5)
+        self.produce(3, 4, 5, timestamp=int((time.time() - second_age) * 1000))
         self.node.signal(signal.SIGCONT)
         self.wait_state("stopped", "created again")
         self.inlet("skip")
@@ -185,6 +195,29 @@ class Inlets(base.OutletTest):
         self.assertEqual(self.add().code, 0)
         self.expect(2)
 
+    def test_events_do_not_expire_while_their_messages_may_be_read_again(self):
+        self.begin()
+        os.environ["TROUPED"] = trouped()
+        self.node = self.enterContext(TestNode(options=["--examples", "yes", "--effects-allow", self.address]))
+        self.node.log = str
+        self.open("a")
+        self.add()
+        self.produce(1)
+        self.expect(1)
+        self.inlet("pause")
+        self.produce(2, key="b")
+        self.node.advance(timedelta(days=6))
+        self.call("keep", "account", "forever", "--idle", "1d")
+        self.assertIn("has caught up", run_troupe("sweep", "--now", url=self.node.url).err)
+        self.expect(1)
+        self.inlet("resume")
+        self.wait(lambda: run_troupe("sweep", "--now", url=self.node.url).code == 0)
+        self.assertEqual(self.call("entities", "account").lines, [])
+        self.inlet("remove")
+        self.node.advance(timedelta(days=6))
+        self.assertIn("may have expired", self.add().err)
+        self.assertEqual(self.add("--force").code, 0)
+
     def test_the_calculator_and_its_outcomes(self):
         self.begin()
         base.broker.create("outcomes", 1)
@@ -220,6 +253,40 @@ class Inlets(base.OutletTest):
         self.assertIn("authorization", self.add().err)
         base.broker.ask("allow", user="limited", resource="topic", prefix=self.topic, operation="read")
         self.expect(1)
+
+
+class Recovery(ClusterTest):
+    def test_old_messages_go_only_to_the_shards_that_are_lost(self):
+        nodes = self.start(4, "--effects-allow", base.broker.address())
+        base.broker.create("opened", 1)
+        producer = client(Producer)
+
+        def produce(*keys):
+            for key in keys:
+                producer.produce("opened", "{}", key)
+            producer.flush(30)
+
+        def shards(count):
+            until(self, lambda: f'"next":{count},' in self.call("inlet", "status", "in", "--json").out)
+            return {event["id"]: event["shard"] for event in self.call("feed").lines}
+
+        produce(*map(str, range(40)))
+        self.call("inlet", "add", "in", "--from", f"kafka://{base.broker.address()}/opened", "--map",
+                  '{"entity": "account/{key}", "command": "Open"}')
+        before = shards(40)
+        for id in {shard: id for id, shard in before.items()}.values():
+            self.call("delete", "account/" + id, "--why", "expired")
+            self.call("sweep", "--free", "account/" + id)
+        kept = shards(40)
+        self.check()
+        for node in nodes:
+            node.terminate()
+        node, missing = next((node, missing) for node in nodes
+                             if 0 not in (missing := run_troupe("cluster", "recover", node.data).answer["missing"]))
+        self.assertEqual(run_troupe("cluster", "recover", node.data, "--accept-loss").code, 0)
+        node.start()
+        produce("new")
+        self.assertEqual(set(shards(41)), {*kept, "new", *(id for id in before if before[id] in missing)})
 
 
 class PublicEvents(base.OutletTest):

@@ -159,6 +159,7 @@ static void restore_print(
 		}
 		pr_json_uint(&line, "heldRuns", restoring->recovered.runs.held);
 		pr_json_uint(&line, "heldTimers", restoring->held.count);
+		pr_json_uint(&line, "heldInlets", restoring->recovered.paused_inlets);
 		tr_lost_parts_report(
 			&restoring->parts, tr_restoring_has_loss(restoring), true, &line);
 		pr_buffer_str(&line, "}");
@@ -178,6 +179,12 @@ static void restore_print(
 				" runs are halted, because their operations may hold the erased "
 				"values; `troupe process runs NAME --state halted` lists them.",
 				restoring->recovered.runs.held);
+		}
+		if (restoring->recovered.paused_inlets > 0) {
+			pr_buffer_str(
+				&line, "\nThe inlets from Kafka are paused, because their topics "
+				       "may have the erased values. Resume them, and erase again "
+				       "once they have caught up; see `troupe inlet list`.");
 		}
 		if (restoring->held.count > 0) {
 			pr_buffer_printf(&line,

@@ -204,7 +204,8 @@ static rt_err restoring_copy(struct tr_restoring *restoring)
 	struct ps_pid_table untold = {.entry_size = sizeof(struct rt_bytes)};
 	tr_erasures_list_later_types(restoring->erasures, restoring->cut.ends, &untold);
 	const struct sh_restored restored = {restoring_is_erased, restoring, restoring->held.rows,
-		{newest != NULL ? restoring_read_own : NULL, newest}, &untold};
+		{newest != NULL ? restoring_read_own : NULL, newest}, &untold,
+		tr_erasures_any_comes_later(restoring->erasures, restoring->cut.ends)};
 	const rt_err err =
 		sh_recover_restored(restoring->store, &restored, &restoring->recovered, info);
 	ps_pid_table_clear(&untold);

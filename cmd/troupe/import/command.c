@@ -399,8 +399,8 @@ static enum tr_exit import_replace(struct import_run *run)
 		code = code == TR_DONE ? import_end_phase(run) : code;
 	}
 	run->counts.written = 0;
-	if (code != TR_DONE && !options->dry_run) {
-		(void)import_transfer_releases(run);
+	if (code != TR_DONE) {
+		tr_replacement_cancel(&run->replacement);
 	}
 	return code == TR_DONE && !options->dry_run ? tr_replacement_run(&run->replacement) : code;
 }

@@ -23,6 +23,7 @@ struct replace_entity {
 	struct rt_bytes key; /* the type and the id, each NUL-terminated */
 	enum replace_stage stage;
 	uint64_t line, seq, given_seq; /* the last events in the cluster and in the input */
+	bool has_own_hold;             /* This run has taken its hold, not an interrupted one. */
 };
 
 struct replace_round {
@@ -155,37 +156,49 @@ static enum tr_exit replace_step(
 
 static void replace_hear_hold(void *arg, uint32_t index, const struct troupe_answer *answer)
 {
-	enum tr_exit *code = arg;
-	(void)index;
-	if (*code == TR_DONE && answer->code != TROUPE_OK) {
-		*code = TR_FAIL(tr_exit_of(answer->code), "%s", answer->error);
+	struct replace_round *round = arg;
+	struct replace_entity *entity = round->entities[index];
+	if (answer->code == TROUPE_OK) {
+		entity->has_own_hold = entity->stage == REPLACE_OFFERED && !answer->repeated;
+	} else if (round->code == TR_DONE) {
+		round->code = TR_FAIL(tr_exit_of(answer->code), "%s", answer->error);
 	}
 }
 
-/* Without a hold, a command would begin a new history once the sweep has freed the id. */
+/* Holds the offered entities, and releases those that this run has held and now keeps. */
 static enum tr_exit replace_hold(const struct tr_replacement *all)
 {
-	const struct replace_entity *entity;
-	enum tr_exit code = TR_DONE;
+	struct replace_round round = {.code = TR_DONE};
+	struct replace_entity *entity;
 	size_t cursor = 0;
 	for (uint32_t count = ROUND_CALLS;
-		count == ROUND_CALLS && code == TR_DONE && !all->options->dry_run;) {
+		count == ROUND_CALLS && round.code == TR_DONE && !all->options->dry_run;) {
 		struct tr_call_group group;
-		tr_call_group_begin(&group, replace_hear_hold, &code);
+		tr_call_group_begin(&group, replace_hear_hold, &round);
 		for (count = 0; count < ROUND_CALLS &&
-				(entity = ps_pid_table_next(&all->entities, &cursor)) != NULL;
-			count++) {
-			uint8_t page[128];
-			struct troupe_call call =
-				replace_call(&(struct replace_entity){.key = entity->key}, page);
-			call.payload =
-				entity->stage != REPLACE_KEPT ? AC_IMPORT_HOLD : AC_IMPORT_RELEASE;
-			call.payload_size = 1;
-			tr_call_group_send(&group, all->client, &call, count);
+				(entity = ps_pid_table_next(&all->entities, &cursor)) != NULL;) {
+			const bool holds = entity->stage == REPLACE_OFFERED;
+			if (holds || (entity->stage == REPLACE_KEPT && entity->has_own_hold)) {
+				uint8_t page[128];
+				struct troupe_call call = replace_call(entity, page);
+				call.payload = holds ? AC_IMPORT_HOLD : AC_IMPORT_RELEASE;
+				call.payload_size = 1;
+				round.entities[count] = entity;
+				tr_call_group_send(&group, all->client, &call, count++);
+			}
 		}
 		tr_call_group_end(&group);
 	}
-	return code;
+	return round.code;
+}
+
+void tr_replacement_cancel(struct tr_replacement *all)
+{
+	struct replace_entity *entity;
+	for (size_t cursor = 0; (entity = ps_pid_table_next(&all->entities, &cursor)) != NULL;) {
+		entity->stage = REPLACE_KEPT;
+	}
+	(void)replace_hold(all);
 }
 
 /* For each type, leaves an entry in the audit log, and names the projections to rebuild. */
@@ -241,7 +254,6 @@ enum tr_exit tr_replacement_run(struct tr_replacement *all)
 		}
 		uv_sleep(in_vain * 200);
 		code = tr_sweep_quietly(all->options, all->client);
-		code = code == TR_DONE ? replace_hold(all) : code; /* A leader may be new. */
 		code = code == TR_DONE ? replace_step(all, REPLACE_RETRACTED, &left) : code;
 		in_vain = left < before ? 0 : in_vain + 1;
 		moved_ms = left < before ? rt_clock_now_ms() : moved_ms;

@@ -29,7 +29,9 @@ void tr_replacement_offer(struct tr_replacement *all, const struct pr_event *eve
 void tr_replacement_count(struct tr_replacement *all, const struct pr_event *event);
 /* Finds the offered entities that may be replaced, and holds them except in a dry run. */
 enum tr_exit tr_replacement_plan(struct tr_replacement *all);
-/* Removes them. */
+/* Releases the holds that the plan has taken. Those of an interrupted import stay. */
+void tr_replacement_cancel(struct tr_replacement *all);
+/* Removes the entities of the plan. */
 enum tr_exit tr_replacement_run(struct tr_replacement *all);
 /* Returns true if the event's entity is yet to be removed. */
 bool tr_replacement_has(const struct tr_replacement *all, const struct pr_event *event);

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "actors/call/copy_command.h"
 #include "cmd/text.h"
 #include "proto/status_fields.h"
 #include "runtime/base/instant.h"
@@ -298,6 +299,12 @@ static void instant_quarantined(
 		*bar = '/';
 	}
 	rt_shell_quote(name, &word);
+	if (strcmp(cmd_text_of(first, PR_FIELD(reason)), AC_BEING_REPLACED) == 0) {
+		td_alert_list_add(out, TD_QUARANTINED,
+			"%sThe entity %s accepts no calls: " AC_BEING_REPLACED, subject->on,
+			word.text);
+		return;
+	}
 	if (count > 1) {
 		snprintf(more, sizeof(more), ", like %zu more,", count - 1);
 	}

@@ -1,6 +1,7 @@
 /* batch.c - takes a batch of messages through their stages, with one round of calls at a time. */
 #include "actors/call/content_hash.h"
 #include "actors/catalog/registry.h"
+#include "actors/system/journal_type.h"
 #include "cmd/trouped/inlets/inlets_core.h"
 #include "cmd/trouped/outlets/mapper_call.h"
 #include "persistence/record.h"
@@ -10,12 +11,16 @@
 #include "runtime/base/hash.h"
 #include "runtime/base/search.h"
 #include "runtime/base/text.h"
+#include "sharding/region/region.h"
 
-#define PIN_ENTITIES 1024u
-#define ORDER_BITS   (1u << 19) /* Two keys with the same bit only wait for each other. */
-#define ERROR_BYTES  600u
-#define HEADER_COST  32u  /* keeps the fields of a call below PR_FIELDS_MAX */
-#define PARKS_MAX    512u /* in one call */
+#define PIN_ENTITIES  1024u
+#define ORDER_BITS    (1u << 19) /* Two keys with the same bit only wait for each other. */
+#define ERROR_BYTES   600u
+#define HEADER_COST   32u  /* keeps the fields of a call below PR_FIELDS_MAX */
+#define PARKS_MAX     512u /* in one call */
+#define ARRIVAL_BYTES 10u  /* 4 for the entity's hash, and 6 for the time */
+/* From this age on, a message's events may have expired. Half a day is left for the clocks. */
+#define LATE_MS       ((AC_INLET_RETRY_DAYS * 24u - 12u) * UINT64_C(3600000))
 
 void td_inlet_batch_init(struct td_inlet_batch *batch)
 {
@@ -84,6 +89,18 @@ static uint64_t inlet_entity_hash(const struct pr_call *command)
 	       rt_hash(command->id.data, command->id.size);
 }
 
+static uint32_t inlet_entity_digest(const struct pr_call *command)
+{
+	return (uint32_t)inlet_entity_hash(command) | 2;
+}
+
+static enum td_stage inlet_stage_after_arrival(const Troupe__Inlets__Inlet *settings)
+{
+	return settings->n_earlier_maps > 0  ? TD_STAGE_LOOK
+	       : settings->mapper[0] != '\0' ? TD_STAGE_PIN
+					     : TD_STAGE_SEND;
+}
+
 static rt_err inlet_item_take_command(const struct td_inlet *inlet, struct td_inlet_batch *batch,
 	struct td_inlet_item *item, struct rt_bytes object, struct rt_errinfo *info)
 {
@@ -107,9 +124,14 @@ static rt_err inlet_item_take_command(const struct td_inlet *inlet, struct td_in
 	item->order[0] = inlet_entity_hash(&item->command);
 	item->order[1] = message->key.len > 0 ? rt_hash(message->key.data, message->key.len)
 					      : item->order[0];
-	item->stage = settings->n_earlier_maps > 0  ? TD_STAGE_LOOK
-		      : settings->mapper[0] != '\0' ? TD_STAGE_PIN
-						    : TD_STAGE_SEND;
+	item->stage = ac_inlet_is_webhook(settings) ? TD_STAGE_ARRIVE
+						    : inlet_stage_after_arrival(settings);
+	if (item->recovered != NULL &&
+		!item->recovered->lost[sh_region_shard_of(
+			item->command.type, item->command.id, (uint32_t)item->recovered->n_lost)]) {
+		item->outcome = "ignored";
+		item->stage = TD_STAGE_DONE;
+	}
 	return RT_OK;
 }
 
@@ -146,11 +168,48 @@ static bool inlet_item_find_earlier(const struct td_inlet *inlet, struct td_inle
 			ac_inlet_read_command(object, &batch->arena, out, &info) == RT_OK &&
 			inlet_entity_hash(out) != item->order[0]) {
 			out->expected = PS_SEQ_MAX; /* Only a repeat gets past that. */
+			if (item->first_entity == inlet_entity_digest(out)) {
+				item->first_entity = 0;
+			}
 			return true;
 		}
 	}
 	item->stage = settings->mapper[0] != '\0' ? TD_STAGE_PIN : TD_STAGE_SEND;
 	return false;
+}
+
+static struct pr_call inlet_item_pin(const char *mapper, const struct td_inlet_item *item,
+	struct pr_buffer *text, struct rt_arena *arena)
+{
+	const bool arrives = item->stage == TD_STAGE_ARRIVE;
+	pr_buffer_str(text, arrives ? AC_INLET_ARRIVALS : "pin-");
+	pr_buffer_number(text, rt_hash(item->command_id, sizeof(item->command_id)) % PIN_ENTITIES);
+	struct pr_call in = {.kind = TROUPE__KIND__KIND_COMMAND,
+		.type = rt_bytes_str(arrives ? AC_JOURNAL_TYPE : mapper),
+		.id = pr_buffer_move(text, arena),
+		.name = rt_bytes_str(AC_PIN_COMMAND)};
+	if (arrives) {
+		uint8_t *arrival = RT_MUST(rt_arena_alloc(arena, ARRIVAL_BYTES));
+		rt_put_le(rt_put_le(arrival, inlet_entity_digest(&item->command), 4),
+			td_inlet_time_ms(), 6);
+		in.payload = rt_bytes_of(arrival, ARRIVAL_BYTES);
+	} else {
+		in.content = inlet_entity_digest(&item->command);
+	}
+	return in;
+}
+
+/* Compares a webhook with its first arrival. A redrive is an operator's word that it is to run. */
+static void inlet_item_take_arrival(const struct td_inlet *inlet,
+	const struct td_inlet_batch *batch, struct td_inlet_item *item)
+{
+	const struct rt_bytes first = item->call.out.payload;
+	if (first.size == ARRIVAL_BYTES && !batch->is_redrive) {
+		const uint32_t entity = (uint32_t)rt_get_le(first.data, 4);
+		item->first_entity = entity != inlet_entity_digest(&item->command) ? entity : 0;
+		item->is_late = td_inlet_time_ms() > rt_get_le(first.data + 4, 6) + LATE_MS;
+	}
+	item->stage = inlet_stage_after_arrival(inlet->settings);
 }
 
 /* Returns false if the item needs no call at its stage. */
@@ -171,15 +230,10 @@ static bool inlet_item_prepare(const struct td_inlet *inlet, struct td_inlet_bat
 	if (item->stage == TD_STAGE_LOOK && !inlet_item_find_earlier(inlet, batch, item, in)) {
 		return false;
 	}
-	if (item->stage == TD_STAGE_PIN) {
-		pr_buffer_str(text, "pin-");
-		pr_buffer_number(
-			text, rt_hash(item->command_id, sizeof(item->command_id)) % PIN_ENTITIES);
-		*in = (struct pr_call){.kind = TROUPE__KIND__KIND_COMMAND,
-			.type = rt_bytes_str(mapper),
-			.id = pr_buffer_move(text, &batch->arena),
-			.name = rt_bytes_str(AC_PIN_COMMAND),
-			.content = (uint32_t)item->order[0] | 2};
+	if (item->stage == TD_STAGE_PIN || item->stage == TD_STAGE_ARRIVE) {
+		*in = inlet_item_pin(mapper, item, text, &batch->arena);
+	} else if (item->is_late || item->first_entity != 0) {
+		in->expected = PS_SEQ_MAX;
 	}
 	in->command_id = rt_bytes_of(item->command_id, sizeof(item->command_id));
 	in->by = rt_bytes_str(inlet->by);
@@ -211,8 +265,12 @@ static bool inlet_item_take_answer(struct td_inlet *inlet, struct td_inlet_batch
 		(is_decided || is_unfit || code == TROUPE__CODE__CODE_CONFLICT ||
 			code == TROUPE__CODE__CODE_NOT_FOUND)) {
 		item->looked++;
-	} else if (item->stage == TD_STAGE_PIN && code == TROUPE__CODE__CODE_BAD_REQUEST &&
-		   !(batch->is_redrive && strcmp(item->message->error, AC_INLET_PINNED) == 0)) {
+	} else if (item->stage == TD_STAGE_ARRIVE && is_decided) {
+		inlet_item_take_arrival(inlet, batch, item);
+	} else if ((item->stage == TD_STAGE_PIN && code == TROUPE__CODE__CODE_BAD_REQUEST &&
+			   !(batch->is_redrive &&
+				   strcmp(item->message->error, AC_INLET_PINNED) == 0)) ||
+		   (code == TROUPE__CODE__CODE_CONFLICT && item->call.in.expected == PS_SEQ_MAX)) {
 		td_inlet_item_park(batch, item, rt_bytes_str(AC_INLET_PINNED));
 	} else if (item->stage == TD_STAGE_PIN &&
 		   (is_decided || code == TROUPE__CODE__CODE_BAD_REQUEST)) {

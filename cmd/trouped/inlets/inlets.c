@@ -42,7 +42,7 @@ static struct td_inlet *inlets_begin_thread(
 {
 	struct td_inlet *inlet = RT_MUST(calloc(1, sizeof(*inlet)));
 	snprintf(inlet->name, sizeof(inlet->name), "%s", listed->name);
-	snprintf(inlet->by, sizeof(inlet->by), "inlet:%s", inlet->name);
+	snprintf(inlet->by, sizeof(inlet->by), AC_INLET_BY "%s", inlet->name);
 	inlet->inlets = inlets;
 	inlet->state = "starting";
 	inlet->is_paused = listed->inlet->paused;

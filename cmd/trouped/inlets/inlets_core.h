@@ -10,6 +10,7 @@
 #include "runtime/base/assert.h"
 #include "runtime/base/background.h"
 #include "runtime/base/clock.h"
+#include "runtime/base/clock_skip.h"
 #include "sharding/shard.h"
 
 #define TD_INLET_BATCH       4096u
@@ -54,6 +55,12 @@ struct td_inlet {
 	uint64_t causes[SH_SHARDS_MAX]; /* the newest record of its commands in each shard */
 };
 
+/* Returns the time that records get, which a test node can advance. */
+static inline uint64_t td_inlet_time_ms(void)
+{
+	return rt_clock_wall_ms() + rt_clock_skipped_ms();
+}
+
 /* ---- calls.c ---- */
 /* Submits the calls, and waits for all responses. The caller clears each call. */
 void td_inlets_call(struct td_inlets *inlets, struct ac_calls *calls);
@@ -72,6 +79,7 @@ RT_NODISCARD rt_err td_inlet_confirm(
 enum td_stage {
 	TD_STAGE_MAP,
 	TD_STAGE_PARK,
+	TD_STAGE_ARRIVE, /* stores when a webhook first came, and for which entity */
 	TD_STAGE_LOOK, /* for its command id, at the entities that earlier rules would have chosen */
 	TD_STAGE_PIN,
 	TD_STAGE_SEND,
@@ -89,6 +97,12 @@ struct td_inlet_item {
 	struct pr_call command;
 	struct ac_call call;
 	bool is_called, has_failed; /* in the last round; in its last call */
+	/* If one of these is set, the message may have taken effect where its command id is not found:
+	 * a hash of the other entity that it first named, and whether its events may have expired. */
+	uint32_t first_entity;
+	bool is_late;
+	/* If it was handled before a recovery: the position, which says which shards have lost that. */
+	const Troupe__Inlets__Position *recovered;
 	const char *outcome;
 };
 
@@ -131,6 +145,11 @@ struct td_inlet_source {
 	/* No record below a partition's mark has a timestamp from mark_ms on. */
 	uint64_t *marks, mark_ms;
 	uint64_t newest_ms; /* of the connection and the records that were read */
+	struct td_inlet_anchor *anchors;
+	uint64_t anchored_ms; /* when they were last checked */
+	/* `goals` are the ends at the time goal_ms, which becomes settled_ms once they are reached. */
+	uint64_t *goals, goal_ms, settled_ms, saved_settled_ms;
+	Troupe__Inlets__Position *recovered; /* the stored position while its `passed` counts */
 	bool is_saved, has_read, has_waited;
 };
 /* Connects at the stored position, or checks the topic now and then. This function and the next
@@ -143,6 +162,23 @@ RT_NODISCARD rt_err td_inlet_source_read(struct td_inlet *inlet, struct td_inlet
 	struct td_inlet_batch *batch, struct rt_errinfo *info);
 uint64_t td_inlet_source_lag(const struct td_inlet_source *source);
 void td_inlet_source_close(struct td_inlet_source *source);
+
+/* ---- kafka_offsets.c ---- */
+#define TD_INLET_PARTITIONS 4096u
+/* A record that was read, and the first offsets up to it from its time on, and after its time. */
+struct td_inlet_anchor {
+	uint64_t offset, time_ms, found[2];
+};
+/* Sets each partition's first offset at or after a time, if it has one. The times -2 and -1 stand
+ * for its beginning, and for the end of what is committed. */
+RT_NODISCARD rt_err td_inlet_offsets_find(
+	struct td_inlet_client *kafka, int64_t time_ms, uint64_t *out, struct rt_errinfo *info);
+/* Checks that the topic is still the one that was read, with the errors of td_inlet_source_check.
+ * Pass `is_thorough` before the position is stored. */
+RT_NODISCARD rt_err td_inlet_offsets_probe(struct td_inlet *inlet, struct td_inlet_source *source,
+	bool is_thorough, struct rt_errinfo *info);
+RT_NODISCARD rt_err td_inlet_fail_replaced(
+	const struct td_inlet *inlet, uint32_t partition, struct rt_errinfo *info);
 
 /* ---- signatures.c ---- */
 #define TD_INLET_SECRETS 4u

@@ -7,20 +7,21 @@
 #include <inttypes.h>
 
 #include "cmd/trouped/inlets/inlets_core.h"
+#include "proto/pack.h"
 #include "proto/utf8.h"
 #include "runtime/base/instant.h"
 
-#define PARTITIONS_MAX 4096u
-#define POLL_MS        100
-#define SAVE_MS        1000u
-#define CHECK_MS       5000u
+#define POLL_MS      100
+#define SAVE_MS      1000u
+#define CHECK_MS     5000u
+#define IDLE_SAVE_MS 3600000u
 
 /* ---- the position ---- */
 
 static rt_err inlet_source_save(
 	struct td_inlet *inlet, struct td_inlet_source *source, struct rt_errinfo *info)
 {
-	Troupe__Inlets__Partition *pointers[PARTITIONS_MAX];
+	Troupe__Inlets__Partition *pointers[TD_INLET_PARTITIONS];
 	Troupe__Inlets__Position position = TROUPE__INLETS__POSITION__INIT;
 	Troupe__Inlets__Ask ask = TROUPE__INLETS__ASK__INIT;
 	for (position.partitions = pointers; position.n_partitions < source->kafka.partitions;
@@ -28,6 +29,13 @@ static rt_err inlet_source_save(
 		pointers[position.n_partitions] = &source->partitions[position.n_partitions];
 	}
 	position.skips = inlet->settings->skips;
+	position.settled_ms = source->saved_settled_ms = source->settled_ms;
+	if (source->recovered != NULL) {
+		position.passed = source->recovered->passed;
+		position.n_passed = source->recovered->n_passed;
+		position.lost = source->recovered->lost;
+		position.n_lost = source->recovered->n_lost;
+	}
 	ask.position = &position;
 	RT_TRY(td_inlet_save(inlet, &ask, info));
 	inlet->has_parked = false;
@@ -36,39 +44,37 @@ static rt_err inlet_source_save(
 	return RT_OK;
 }
 
-/* Sets each partition's first offset at or after a time, if it has one. The times -2 and -1 stand
- * for its beginning, and for the end of what is committed. */
-static rt_err inlet_source_find(
-	struct td_inlet_client *kafka, int64_t time_ms, uint64_t *out, struct rt_errinfo *info)
+static void inlet_source_end_recovery(struct td_inlet_source *source)
 {
-	rd_kafka_topic_partition_list_t *list =
-		RT_MUST(td_kafka.topic_partition_list_new((int)kafka->partitions));
-	for (uint32_t i = 0; i < kafka->partitions; i++) {
-		td_kafka.topic_partition_list_add(list, kafka->access.url.topic, (int32_t)i)
-			->offset = time_ms;
-	}
-	rd_kafka_resp_err_t code =
-		td_kafka.offsets_for_times(kafka->client, list, TD_INLET_CALL_MS);
-	for (int i = 0; code == RD_KAFKA_RESP_ERR_NO_ERROR && i < list->cnt; i++) {
-		const rd_kafka_topic_partition_t *found = &list->elems[i];
-		code = found->err == RD_KAFKA_RESP_ERR_NO_ERROR && found->offset < 0 && time_ms < 0
-			       ? RD_KAFKA_RESP_ERR_LEADER_NOT_AVAILABLE
-			       : found->err;
-		out[found->partition] = code == RD_KAFKA_RESP_ERR_NO_ERROR && found->offset >= 0
-						? (uint64_t)found->offset
-						: out[found->partition];
-	}
-	td_kafka.topic_partition_list_destroy(list);
-	return td_kafka_check(&kafka->access, "find the topic's offsets", code, NULL, info);
+	troupe__inlets__position__free_unpacked(source->recovered, NULL);
+	source->recovered = NULL;
 }
 
-static rt_err inlet_source_fail_replaced(
-	const struct td_inlet *inlet, uint32_t partition, struct rt_errinfo *info)
+static rt_err inlet_source_find_ends(struct td_inlet_source *source, struct rt_errinfo *info)
 {
-	return rt_errinfo_set(info, RT_E_CORRUPT,
-		"partition %u no longer has the last message that was read, as in a topic that was "
-		"created again; `troupe inlet skip %s` reads it from its beginning",
-		partition, inlet->name);
+	const uint64_t time_ms = td_inlet_time_ms();
+	RT_TRY(td_inlet_offsets_find(&source->kafka, RD_KAFKA_OFFSET_END, source->ends, info));
+	if (source->goal_ms == 0) {
+		source->goal_ms = time_ms;
+		memcpy(source->goals, source->ends,
+			source->kafka.partitions * sizeof(*source->ends));
+	}
+	return RT_OK;
+}
+
+/* All messages that were read must be done. An idle inlet stores its time too, for the sweeps. */
+static void inlet_source_check_goals(struct td_inlet_source *source)
+{
+	bool are_reached = source->goal_ms != 0;
+	for (uint32_t i = 0; are_reached && i < source->kafka.partitions; i++) {
+		are_reached = source->partitions[i].next >= source->goals[i];
+	}
+	if (are_reached) {
+		source->settled_ms = source->goal_ms;
+		source->goal_ms = 0;
+		source->is_saved &= source->settled_ms < source->saved_settled_ms + IDLE_SAVE_MS;
+		inlet_source_end_recovery(source);
+	}
 }
 
 /* Takes the stored position, and compares it with what the topic has from `firsts` on. */
@@ -80,6 +86,9 @@ static rt_err inlet_source_resume(const struct td_inlet *inlet, struct td_inlet_
 	bool is_new = true;
 	for (uint32_t i = 0; i < source->kafka.partitions; i++) {
 		is_new &= (i < stored->n_partitions ? stored->partitions[i]->next : 0) >= firsts[i];
+	}
+	if (skips && is_new) {
+		inlet_source_end_recovery(source);
 	}
 	for (uint32_t i = 0; i < source->kafka.partitions; i++) {
 		Troupe__Inlets__Partition *partition = &source->partitions[i];
@@ -93,7 +102,7 @@ static rt_err inlet_source_resume(const struct td_inlet *inlet, struct td_inlet_
 			partition->next = firsts[i];
 			partition->last_ms = 0;
 		} else if (partition->next > source->ends[i]) {
-			return inlet_source_fail_replaced(inlet, i, info);
+			return td_inlet_fail_replaced(inlet, i, info);
 		} else if (partition->next < firsts[i]) {
 			return rt_errinfo_set(info, RT_E_CORRUPT,
 				"Kafka has removed the offsets %" PRIu64 " to %" PRIu64
@@ -109,51 +118,26 @@ static rt_err inlet_source_place(struct td_inlet *inlet, struct td_inlet_source 
 	const Troupe__Inlets__Position *stored, struct rt_errinfo *info)
 {
 	struct td_inlet_client *kafka = &source->kafka;
-	uint64_t firsts[PARTITIONS_MAX] = {0}, start_ms = inlet->settings->created_ms;
-	RT_TRY(inlet_source_find(kafka, RD_KAFKA_OFFSET_BEGINNING, firsts, info));
-	RT_TRY(inlet_source_find(kafka, RD_KAFKA_OFFSET_END, source->ends, info));
-	if (stored != NULL) {
+	uint64_t firsts[TD_INLET_PARTITIONS] = {0}, start_ms = inlet->settings->created_ms;
+	RT_TRY(td_inlet_offsets_find(kafka, RD_KAFKA_OFFSET_BEGINNING, firsts, info));
+	RT_TRY(inlet_source_find_ends(source, info));
+	source->settled_ms = stored != NULL ? stored->settled_ms : start_ms;
+	if (stored != NULL && stored->n_lost > 0) {
+		source->recovered = pr_copy(&stored->base, NULL);
+	}
+	if (stored != NULL && stored->n_partitions > 0) {
 		RT_TRY(inlet_source_resume(inlet, source, stored, firsts, info));
 		return inlet_source_save(inlet, source, info); /* It fails if too much is parked. */
 	}
 	if (strcmp(inlet->settings->start, "now") == 0 ||
 		rt_instant_parse(inlet->settings->start, &start_ms)) {
 		memcpy(firsts, source->ends, kafka->partitions * sizeof(*firsts));
-		RT_TRY(inlet_source_find(kafka, (int64_t)start_ms, firsts, info));
+		RT_TRY(td_inlet_offsets_find(kafka, (int64_t)start_ms, firsts, info));
 	}
 	for (uint32_t i = 0; i < kafka->partitions; i++) {
 		source->partitions[i].next = firsts[i];
 	}
 	return inlet_source_save(inlet, source, info);
-}
-
-/* librdkafka goes on at the same offsets in a topic that is created again. Such a topic has newer
- * timestamps at offsets that were read. */
-static rt_err inlet_source_probe(
-	struct td_inlet *inlet, struct td_inlet_source *source, struct rt_errinfo *info)
-{
-	uint64_t found[PARTITIONS_MAX];
-	memset(found, 0xff, sizeof(found));
-	RT_TRY(inlet_source_find(&source->kafka, (int64_t)source->mark_ms, found, info));
-	for (uint32_t i = 0; i < source->kafka.partitions; i++) {
-		if (found[i] < source->marks[i]) {
-			inlet->replaced = i + 1;
-			return inlet_source_fail_replaced(inlet, i, info);
-		}
-	}
-	/* The marks are asked for, since the inlet does not see all records and their timestamps. */
-	bool lacks_mark = false;
-	for (uint32_t i = 0; i < source->kafka.partitions; i++) {
-		found[i] = source->partitions[i].next;
-		lacks_mark |= source->marks[i] == 0 && found[i] > 0;
-	}
-	if (lacks_mark) {
-		const uint64_t soon_ms = rt_clock_wall_ms() + CHECK_MS;
-		source->mark_ms = source->newest_ms < soon_ms ? source->newest_ms + 1 : soon_ms;
-		RT_TRY(inlet_source_find(&source->kafka, (int64_t)source->mark_ms, found, info));
-		memcpy(source->marks, found, source->kafka.partitions * sizeof(*found));
-	}
-	return RT_OK;
 }
 
 /* ---- connecting ---- */
@@ -182,14 +166,16 @@ static rt_err inlet_source_open(
 	RT_TRY(td_inlet_tell(inlet, NULL, info));
 	RT_TRY(td_inlet_client_open(inlet, &source->kafka, info));
 	const uint32_t count = source->kafka.partitions;
-	if (count == 0 || count > PARTITIONS_MAX) {
+	if (count == 0 || count > TD_INLET_PARTITIONS) {
 		return rt_errinfo_set(info, RT_E_TOOLARGE,
 			"the topic has %u partitions; an inlet reads 1 to %u", count,
-			PARTITIONS_MAX);
+			TD_INLET_PARTITIONS);
 	}
 	(void)td_kafka.poll_set_consumer(source->kafka.client);
 	source->ends = RT_MUST(calloc(count, sizeof(*source->ends)));
 	source->marks = RT_MUST(calloc(count, sizeof(*source->marks)));
+	source->goals = RT_MUST(calloc(count, sizeof(*source->goals)));
+	source->anchors = RT_MUST(calloc(count, sizeof(*source->anchors)));
 	source->mark_ms = source->newest_ms = rt_clock_wall_ms();
 	source->partitions = RT_MUST(calloc(count, sizeof(*source->partitions)));
 	for (uint32_t i = 0; i < count; i++) {
@@ -199,7 +185,7 @@ static rt_err inlet_source_open(
 	const rt_err err = inlet_source_place(inlet, source, listing->inlets[0]->position, info);
 	troupe__inlets__listing__free_unpacked(listing, NULL);
 	source->saved_ms = source->checked_ms = rt_clock_now_ms();
-	RT_TRY(err == RT_OK ? inlet_source_probe(inlet, source, info) : err);
+	RT_TRY(err == RT_OK ? td_inlet_offsets_probe(inlet, source, true, info) : err);
 	return inlet_source_assign(source, info);
 }
 
@@ -209,6 +195,9 @@ void td_inlet_source_close(struct td_inlet_source *source)
 	free(source->partitions);
 	free(source->ends);
 	free(source->marks);
+	free(source->goals);
+	free(source->anchors);
+	inlet_source_end_recovery(source);
 	*source = (struct td_inlet_source){0};
 }
 
@@ -219,16 +208,14 @@ rt_err td_inlet_source_check(
 	uint32_t count = 0;
 	if (kafka->client == NULL) {
 		return inlet->replaced != 0
-			       ? inlet_source_fail_replaced(inlet, inlet->replaced - 1, info)
+			       ? td_inlet_fail_replaced(inlet, inlet->replaced - 1, info)
 			       : inlet_source_open(inlet, source, info);
 	}
 	if (rt_clock_now_ms() < source->checked_ms + CHECK_MS) {
 		return RT_OK;
 	}
 	RT_TRY(td_kafka_topic_find(&kafka->access, kafka->client, kafka->topic, &count, info));
-	RT_TRY(count == kafka->partitions
-			? inlet_source_find(kafka, RD_KAFKA_OFFSET_END, source->ends, info)
-			: RT_E_AGAIN);
+	RT_TRY(count == kafka->partitions ? inlet_source_find_ends(source, info) : RT_E_AGAIN);
 	source->checked_ms = rt_clock_now_ms();
 	return RT_OK;
 }
@@ -314,7 +301,16 @@ static rt_err inlet_source_take(struct td_inlet *inlet, struct td_inlet_source *
 	const uint64_t offset = (uint64_t)record->offset, time_ms = stamp > 0 ? (uint64_t)stamp : 0;
 	if (!is_end && offset < partition->next &&
 		(offset != partition->last || time_ms != partition->last_ms)) {
-		return inlet_source_fail_replaced(inlet, (uint32_t)record->partition, info);
+		return td_inlet_fail_replaced(inlet, (uint32_t)record->partition, info);
+	}
+	const Troupe__Inlets__Partition *passed =
+		source->recovered != NULL && (size_t)record->partition < source->recovered->n_passed
+			? source->recovered->passed[record->partition]
+			: NULL;
+	if (passed != NULL && (passed->next > source->ends[record->partition] ||
+				      (!is_end && offset == passed->last && passed->last_ms != 0 &&
+					      time_ms != passed->last_ms))) {
+		return td_inlet_fail_replaced(inlet, (uint32_t)record->partition, info);
 	}
 	source->has_read = true;
 	/* The end may lie beyond the last message, after aborted records and transactions' markers. */
@@ -326,8 +322,10 @@ static rt_err inlet_source_take(struct td_inlet *inlet, struct td_inlet_source *
 			partition->last_ms = time_ms;
 			source->newest_ms =
 				time_ms > source->newest_ms ? time_ms : source->newest_ms;
-			(void)td_inlet_batch_add(
+			struct td_inlet_item *item = td_inlet_batch_add(
 				inlet, batch, inlet_source_message(record, time_ms, &batch->arena));
+			item->recovered =
+				passed != NULL && offset < passed->next ? source->recovered : NULL;
 		}
 	}
 	return RT_OK;
@@ -338,9 +336,10 @@ rt_err td_inlet_source_read(struct td_inlet *inlet, struct td_inlet_source *sour
 {
 	rd_kafka_message_t *record;
 	rt_err err = RT_OK;
+	inlet_source_check_goals(source);
 	if (!source->is_saved &&
 		(inlet->has_parked || rt_clock_now_ms() >= source->saved_ms + SAVE_MS)) {
-		RT_TRY(inlet_source_probe(inlet, source, info));
+		RT_TRY(td_inlet_offsets_probe(inlet, source, true, info));
 		RT_TRY(inlet_source_save(inlet, source, info));
 	}
 	while (err == RT_OK && !inlet->is_paused && batch->count < TD_INLET_BATCH &&
@@ -354,7 +353,7 @@ rt_err td_inlet_source_read(struct td_inlet *inlet, struct td_inlet_source *sour
 	source->has_waited |= batch->count < TD_INLET_BATCH;
 	if (err == RT_OK && batch->count > 0 && source->has_waited) {
 		source->has_waited = false;
-		return inlet_source_probe(inlet, source, info);
+		return td_inlet_offsets_probe(inlet, source, false, info);
 	}
 	return err;
 }
