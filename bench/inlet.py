@@ -2,10 +2,11 @@
 """How fast an inlet makes commands of a backlog in a real Kafka broker, by rules and through a worker.
 
     make interop-kafka
-    bench/inlet.py [--messages 1000000] [--keys 10000] [--rounds 3] [--shards 64] [--only rules|py|mjs]
+    bench/inlet.py [--messages 1000000] [--keys 10000] [--rounds 3] [--shards 64] [--only rules|py|mjs] [--live]
 
 Each message is a deposit into a built-in account. A round lasts from the first message that is reported as handled to
-the last. With `--shards 1`, the later rounds lie beyond the window of command ids.
+the last. With `--shards 1`, the later rounds lie beyond the window of command ids. With `--live`, a round counts
+only as many further messages, which arrive while the inlet is connected and paused.
 """
 import argparse
 import json
@@ -48,9 +49,28 @@ await work([mapper("mjs", (m) => ({ entity: `account/${m.key}`, command: "Deposi
 """]}
 
 
-def consume(node: Node, name: str, source: str, count: int, how: list[str]) -> float:
+def produce(source: str, count: int, keys: int) -> None:
+    subprocess.run([sys.executable, "-c", PRODUCER, *source.split("/")[2:], str(count), str(keys)], check=True,
+                   cwd=ROOT + "/build/interop/kafka/newer")
+
+
+def consume(node: Node, name: str, source: str, count: int, how: list[str], live_keys: int = 0) -> float:
     """Returns the messages per second."""
-    call(node, "inlet", "add", name, "--from", source, "--force", *how)
+    call(node, "inlet", "add", name, "--from", source, "--force", *how, *["--start", "now"] * bool(live_keys))
+    if live_keys:
+        produce(source, count, live_keys)
+    rate = follow(node, name, 0, count)
+    if live_keys:
+        call(node, "inlet", "pause", name)
+        time.sleep(6)  # The inlet compares its position with the topic's end every 5 s.
+        produce(source, count, live_keys)
+        call(node, "inlet", "resume", name)
+        rate = follow(node, name, count, 2 * count)
+    call(node, "inlet", "remove", name)
+    return rate
+
+
+def follow(node: Node, name: str, before: int, count: int) -> float:
     seen: dict[int, float] = {}  # when each count was first reported
     with RetryingClient(node.url) as client:
         while count not in seen:
@@ -59,8 +79,7 @@ def consume(node: Node, name: str, source: str, count: int, how: list[str]) -> f
                 raise RuntimeError(f"the inlet has failed: {found}")
             seen.setdefault(found["done"], time.monotonic())
             time.sleep(0.1)
-    call(node, "inlet", "remove", name)
-    first = min(seen.keys() - {0})
+    first = min(seen.keys() - {before})
     return (count - first) / (seen[count] - seen[first] or 1)
 
 
@@ -73,13 +92,13 @@ def measure(kind: str, address: str, options: argparse.Namespace) -> None:
             consume(node, "open", f"kafka://{address}/open", options.keys,
                     ["--map", '{"entity": "account/{key}", "command": "Open"}'])
             how = ["--mapper", kind, "--type", "account"] if kind in WORKERS else ["--map", RULE]
-            rates = [round(consume(node, f"r{n}", f"kafka://{address}/pay", options.messages, how))
-                     for n in range(options.rounds)]
+            rates = [round(consume(node, f"r{n}", f"kafka://{address}/pay", options.messages, how,
+                                   options.keys * options.live)) for n in range(options.rounds)]
         finally:
             worker.kill()
             worker.wait()
         balance = json.loads(call(node, "query", "account/k0", "Balance"))["reply"]["balance"]
-        if balance != options.rounds * len(range(0, options.messages, options.keys)):
+        if balance != options.rounds * (1 + options.live) * len(range(0, options.messages, options.keys)):
             raise RuntimeError(f"an account has the wrong balance {balance}")
         print(f"{kind}: {statistics.median(rates):,.0f} messages/s; rounds {rates}", flush=True)
 
@@ -90,13 +109,13 @@ def main() -> None:
         parser.add_argument("--" + name, type=int, default=default)
     parser.add_argument("--shards", default="64")
     parser.add_argument("--only", choices=["rules", *WORKERS])
+    parser.add_argument("--live", action="store_true")
     options = parser.parse_args()
     end_cleanly()
     with Broker() as broker:
         for topic, count in ("open", options.keys), ("pay", options.messages):
             broker.create(topic, 6)
-            subprocess.run([sys.executable, "-c", PRODUCER, broker.address(), topic, str(count), str(options.keys)],
-                           check=True, cwd=ROOT + "/build/interop/kafka/newer")
+            produce(f"kafka://{broker.address()}/{topic}", count, options.keys)
         for kind in [options.only] if options.only else ["rules", *WORKERS]:
             measure(kind, broker.address(), options)
 

@@ -441,9 +441,10 @@ static bool decision_take_repeat(
 		call->id_is_new || (call->part != NULL && call->part->lookup == AC_PART_NEVER);
 	call->id_is_new = false;
 	enum ac_seen seen = looked ? AC_SEEN_NEVER : ac_dedupe_find(&shard->dedupe, key, &offset);
-	/* The filters cover only the window. */
-	if (!looked && seen == AC_SEEN_NEVER && shard->tail >= PS_DEDUPE_WINDOW &&
-		ps_id_is_lasting(key->id)) {
+	/* The filters cover only the window. An inlet may know that its message is newer. */
+	if (!looked && seen == AC_SEEN_NEVER && ps_id_is_lasting(key->id) &&
+		(call->in.after > shard->tail ||
+			shard->tail - call->in.after >= PS_DEDUPE_WINDOW)) {
 		seen = AC_SEEN_PERHAPS;
 	}
 	if (seen != AC_SEEN_NEVER) {

@@ -504,7 +504,7 @@ rt_err td_daemon_start(struct td_daemon *server, struct rt_errinfo *info)
 	}
 	RT_TRY(config->views ? start_views(server, info) : RT_OK);
 	RT_TRY(start_effects(server, info));
-	RT_TRY(td_inlets_start(server->inlets, info));
+	RT_TRY(td_inlets_start(server->inlets, server->budget.shards, info));
 	return td_alerts_start(server->alerts, url, info);
 }
 

@@ -213,7 +213,7 @@ class Interrupted(Importing):
         self.call("outlet", "pause", "out")
         self.load(account("a", 2, ref="Ann") + account("b", 2, ref="other"), "--replace", code=UNAVAILABLE)
         self.call("send", "account/b", "Deposit", '{"amount": 1}')
-        for words in ("send", "account/a", "Open"), ("query", "account/a", "GetBalance"):
+        for words in ("send", "account/a", "Open"), ("query", "account/a", "Balance"):
             self.assertIn("is replacing", self.call(*words, "--timeout", "500ms", code=UNAVAILABLE).err)
         self.assertIn("is replacing", self.call("erase", "account/a", "--why", "asked", code=REFUSED).err)
         self.load(account("a", 2, ref="Ann"), "--replace")

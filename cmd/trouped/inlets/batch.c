@@ -235,6 +235,12 @@ static bool inlet_item_prepare(const struct td_inlet *inlet, struct td_inlet_bat
 	} else if (item->is_late || item->first_entity != 0) {
 		in->expected = PS_SEQ_MAX;
 	}
+	/* A message with an older timestamp may be the copy of one that another topic had. */
+	if (inlet->floors_ms != 0 && item->message->time_ms >= inlet->floors_ms &&
+		!batch->is_redrive && inlet->inlets->shard_count > 0) {
+		in->after = inlet->floors[sh_region_shard_of(
+			in->type, in->id, inlet->inlets->shard_count)];
+	}
 	in->command_id = rt_bytes_of(item->command_id, sizeof(item->command_id));
 	in->by = rt_bytes_str(inlet->by);
 	in->settled = true;

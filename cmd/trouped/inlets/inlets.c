@@ -276,8 +276,11 @@ rt_err td_inlets_new(
 	return RT_OK;
 }
 
-rt_err td_inlets_start(struct td_inlets *inlets, struct rt_errinfo *info)
+rt_err td_inlets_start(struct td_inlets *inlets, uint32_t shard_count, struct rt_errinfo *info)
 {
+	if (inlets != NULL) {
+		inlets->shard_count = shard_count;
+	}
 	return inlets == NULL || rt_background_start(&inlets->thread, inlets_run, inlets)
 		       ? RT_OK
 		       : rt_errinfo_set(info, RT_E_NOMEM, "cannot start the thread of the inlets");

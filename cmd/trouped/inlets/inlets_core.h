@@ -19,6 +19,7 @@
 
 struct td_inlets {
 	struct td_inlets_options options;
+	uint32_t shard_count;
 	uv_rwlock_t gate;            /* held for reading while calls are submitted */
 	struct rt_background thread; /* Its lock guards the fields below. */
 	LIST_HEAD(, td_inlet) running;
@@ -53,6 +54,9 @@ struct td_inlet {
 	uint32_t replaced; /* 1 more than a partition that was found to be of a new topic */
 	bool has_parked;   /* since the position was saved */
 	uint64_t causes[SH_SHARDS_MAX]; /* the newest record of its commands in each shard */
+	/* `causes` at the time floors_ms, when the topic had none of the messages that are still to be
+	 * read. Their commands lie above these offsets, which may spare a shard the lookup on disk. */
+	uint64_t floors[SH_SHARDS_MAX], floors_ms;
 };
 
 /* Returns the time that records get, which a test node can advance. */
@@ -149,6 +153,7 @@ struct td_inlet_source {
 	uint64_t anchored_ms; /* when they were last checked */
 	/* `goals` are the ends at the time goal_ms, which becomes settled_ms once they are reached. */
 	uint64_t *goals, goal_ms, settled_ms, saved_settled_ms;
+	uint64_t goal_causes[SH_SHARDS_MAX];
 	Troupe__Inlets__Position *recovered; /* the stored position while its `passed` counts */
 	bool is_saved, has_read, has_waited;
 };

@@ -50,12 +50,14 @@ static void inlet_source_end_recovery(struct td_inlet_source *source)
 	source->recovered = NULL;
 }
 
-static rt_err inlet_source_find_ends(struct td_inlet_source *source, struct rt_errinfo *info)
+static rt_err inlet_source_find_ends(
+	const struct td_inlet *inlet, struct td_inlet_source *source, struct rt_errinfo *info)
 {
 	const uint64_t time_ms = td_inlet_time_ms();
 	RT_TRY(td_inlet_offsets_find(&source->kafka, RD_KAFKA_OFFSET_END, source->ends, info));
 	if (source->goal_ms == 0) {
 		source->goal_ms = time_ms;
+		memcpy(source->goal_causes, inlet->causes, sizeof(inlet->causes));
 		memcpy(source->goals, source->ends,
 			source->kafka.partitions * sizeof(*source->ends));
 	}
@@ -63,14 +65,19 @@ static rt_err inlet_source_find_ends(struct td_inlet_source *source, struct rt_e
 }
 
 /* All messages that were read must be done. An idle inlet stores its time too, for the sweeps. */
-static void inlet_source_check_goals(struct td_inlet_source *source)
+static void inlet_source_check_goals(struct td_inlet *inlet, struct td_inlet_source *source)
 {
 	bool are_reached = source->goal_ms != 0;
 	for (uint32_t i = 0; are_reached && i < source->kafka.partitions; i++) {
 		are_reached = source->partitions[i].next >= source->goals[i];
 	}
 	if (are_reached) {
-		source->settled_ms = source->goal_ms;
+		for (uint32_t shard = 0; shard < SH_SHARDS_MAX; shard++) {
+			if (source->goal_causes[shard] > inlet->floors[shard]) {
+				inlet->floors[shard] = source->goal_causes[shard];
+			}
+		}
+		inlet->floors_ms = source->settled_ms = source->goal_ms;
 		source->goal_ms = 0;
 		source->is_saved &= source->settled_ms < source->saved_settled_ms + IDLE_SAVE_MS;
 		inlet_source_end_recovery(source);
@@ -120,7 +127,7 @@ static rt_err inlet_source_place(struct td_inlet *inlet, struct td_inlet_source 
 	struct td_inlet_client *kafka = &source->kafka;
 	uint64_t firsts[TD_INLET_PARTITIONS] = {0}, start_ms = inlet->settings->created_ms;
 	RT_TRY(td_inlet_offsets_find(kafka, RD_KAFKA_OFFSET_BEGINNING, firsts, info));
-	RT_TRY(inlet_source_find_ends(source, info));
+	RT_TRY(inlet_source_find_ends(inlet, source, info));
 	source->settled_ms = stored != NULL ? stored->settled_ms : start_ms;
 	if (stored != NULL && stored->n_lost > 0) {
 		source->recovered = pr_copy(&stored->base, NULL);
@@ -163,6 +170,7 @@ static rt_err inlet_source_open(
 	struct td_inlet *inlet, struct td_inlet_source *source, struct rt_errinfo *info)
 {
 	Troupe__Inlets__Listing *listing = NULL;
+	inlet->floors_ms = 0;
 	RT_TRY(td_inlet_tell(inlet, NULL, info));
 	RT_TRY(td_inlet_client_open(inlet, &source->kafka, info));
 	const uint32_t count = source->kafka.partitions;
@@ -215,7 +223,8 @@ rt_err td_inlet_source_check(
 		return RT_OK;
 	}
 	RT_TRY(td_kafka_topic_find(&kafka->access, kafka->client, kafka->topic, &count, info));
-	RT_TRY(count == kafka->partitions ? inlet_source_find_ends(source, info) : RT_E_AGAIN);
+	RT_TRY(count == kafka->partitions ? inlet_source_find_ends(inlet, source, info)
+					  : RT_E_AGAIN);
 	source->checked_ms = rt_clock_now_ms();
 	return RT_OK;
 }
@@ -336,7 +345,7 @@ rt_err td_inlet_source_read(struct td_inlet *inlet, struct td_inlet_source *sour
 {
 	rd_kafka_message_t *record;
 	rt_err err = RT_OK;
-	inlet_source_check_goals(source);
+	inlet_source_check_goals(inlet, source);
 	if (!source->is_saved &&
 		(inlet->has_parked || rt_clock_now_ms() >= source->saved_ms + SAVE_MS)) {
 		RT_TRY(td_inlet_offsets_probe(inlet, source, true, info));
