@@ -162,7 +162,7 @@ class OneNode(Calls, unittest.TestCase):
         self.add_inlet()
         self.assertEqual([self.pay("m1", 1), self.pay("m2", 2, "c")], ["accepted", "refused"])
         self.open("c")
-        self.call("send", "account/b", "Open", "--command-id", "$in:b")
+        self.call("send", "account/e", "Open", "--command-id", "$in:e")
         ordinary = "send", "account/a", "Deposit", '{"amount": 7}', "--command-id", "ordinary"
         while self.call(*ordinary).answer["seq"] == 3:
             self.call("bench", "--entities", "1000", "--seconds", "2")
@@ -172,7 +172,7 @@ class OneNode(Calls, unittest.TestCase):
         self.assertEqual([self.pay("m1", 1), self.pay("m2", 2, "c")], ["accepted", "refused"])
         self.assertEqual([self.amounts(), self.amounts("c")], [[1, 7, 7], []])
         with wire.RetryingClient(self.node.url) as client:
-            again, = client.send_batch([wire.command("account", "b", "Open", {}, command_id=b"$in:b", after=1)])
+            again, = client.send_batch([wire.command("account", "e", "Open", {}, b"$in:e")._replace(after=1)])
         self.assertTrue(again.repeated)
 
     def test_a_retention_rule_waits_for_the_retries(self):
