@@ -4,6 +4,7 @@
 
 #define AC_INLETS_TYPE         "$inlets"
 #define AC_INLETS_SHARD        0u /* the shard that stores all inlets */
+#define AC_INLETS_LOADING      "the leader of shard 0 has not read the inlets yet"
 #define AC_INLETS_MAX          32u
 #define AC_INLET_WEBHOOK       "webhook:"     /* the prefix of the sources that are not Kafka */
 #define AC_INLET_MESSAGE_BYTES (240u * 1024u) /* the largest message that is parked whole */
@@ -15,9 +16,8 @@
 #define AC_INLET_ARRIVALS      "arrivals-"
 #define AC_INLET_BY            "inlet:"
 /* The error of a message that is parked because of its pin. A redrive of all messages leaves it. */
-#define AC_INLET_PINNED                                                                          \
-	"the message has come before, and may have taken effect in another entity or in events " \
-	"that "                                                                                  \
-	"have expired; redrive it by its id only if it has not"
+#define AC_INLET_PINNED                                                                   \
+	"the message has come before, and may have taken effect in another entity or in " \
+	"events that have expired; redrive it by its id only if it has not"
 
 #endif

@@ -474,10 +474,11 @@ static bool decision_is_only_lookup(struct ac_call *call)
 static void decision_query(struct ac_entity *entity, struct ac_call *call)
 {
 	struct ac_host *host = entity->shard->host;
-	if (entity->shard->replaced.count > 0 && ac_import_holds_back(entity->shard, call)) {
-		ac_answer(host, call);
-	} else if (entity->deleted_ms != 0) {
+	/* A consumer that queries a deleted entity must get on, since an import waits for it. */
+	if (entity->deleted_ms != 0) {
 		ac_deletion_answer(entity, call);
+	} else if (entity->shard->replaced.count > 0 && ac_import_holds_back(entity->shard, call)) {
+		ac_answer(host, call);
 	} else if (entity->proxy != NULL) {
 		ac_proxy_add(entity->proxy, call);
 	} else if (ac_query(host, entity->type, entity->state, entity->seq, call)) {

@@ -195,10 +195,9 @@ static void inlets_add_again(struct ac_inlets *inlets, struct ac_inlet *inlet,
 		   inlet->position->settled_ms + AC_INLET_RETRY_DAYS * (uint64_t)AC_DAY_MS <
 			   ac_host_wall_ms(inlets->host)) {
 		ac_call_fail(call, TROUPE__CODE__CODE_REFUSED,
-			"the events of the last messages before its removal may have expired, so "
-			"that "
-			"these would take effect again; choose a --start, or accept that with "
-			"--force");
+			"the events of the last messages before its removal may have expired, "
+			"so that these would take effect again; choose a --start, or accept "
+			"that with --force");
 	} else if (moves || (has_start && strcmp(old->start, settings->start) != 0)) {
 		ac_call_fail(call, TROUPE__CODE__CODE_REFUSED,
 			"the inlet %s exists with another source or start; remove it first",
@@ -399,8 +398,7 @@ void ac_inlets_call(struct ac_inlets **inlets, struct ac_shard *shard, struct ac
 	}
 	Troupe__Inlets__Ask *ask = NULL;
 	if (host->failed || !shard->leading || !ac_inlet_table_is_loaded(*inlets)) {
-		ac_call_fail_retry(call, TROUPE__CODE__CODE_UNAVAILABLE, 20,
-			"the leader of shard 0 has not read the inlets yet");
+		ac_call_fail_retry(call, TROUPE__CODE__CODE_UNAVAILABLE, 20, AC_INLETS_LOADING);
 	} else if (host->read_only && !ac_call_has(call, AC_OP_IS_READ) &&
 		   !ac_reserve_take(&host->reserve, AC_RESERVE_CONSUMERS, call->in.payload.size)) {
 		ac_reply_disk_full(call, host);

@@ -15,11 +15,13 @@
 #include "runtime/base/array.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/clock_skip.h"
+#include "runtime/base/container.h"
 #include "runtime/base/hash.h"
 #include "sharding/services/sweep_job.h"
 
 #define UNNAMED        "-"      /* database name for a projection whose SDK reports none */
 #define CLOCKS_MS      3600000u /* how far the nodes' clocks may differ */
+#define INLET_RETRIES  100u
 #define SCHEDULES_PAGE 1000u
 /* The most entities with a schedule to list in a sweep's request, so that they fit into one call
  * together with the people to erase. */
@@ -255,15 +257,29 @@ static void sweep_job_add_inlet(struct sh_sweep_job *job, const char *name, uint
 	job->start.late_inlets[job->start.n_late_inlets++] = late;
 }
 
+static void sweep_job_read_inlets(struct sh_sweep_job *job);
+
+static void sweep_job_retry_inlets(struct rt_thread *thread, struct rt_timer *timer)
+{
+	(void)thread;
+	sweep_job_read_inlets(RT_CONTAINER(timer, struct sh_sweep_job, retry));
+}
+
 /* Lists the inlets that are over a day behind. Sweeps keep all newer commands of inlets anyway. */
 static void sweep_job_take_inlets(void *owner, const struct ac_call *call)
 {
 	struct sh_sweep_job *job = owner;
+	if (rt_bytes_is(call->out.error, AC_INLETS_LOADING) && job->retries++ < INLET_RETRIES) {
+		rt_timer_init(&job->retry, sweep_job_retry_inlets);
+		rt_timer_start(job->sweeps->port.thread, &job->retry, job->retries);
+		return;
+	}
 	const Troupe__Inlets__Listing *listing =
 		sh_sweep_job_unpack_reply(job, call, &troupe__inlets__listing__descriptor);
 	job->start.late_inlets = sh_sweep_job_alloc(job, AC_INLETS_MAX * sizeof(void *));
 	if (listing == NULL) {
 		sweep_job_add_inlet(job, "", 0);
+		job->start.keeps_tombstones = true;
 	}
 	for (size_t i = 0; listing != NULL && i < listing->n_inlets && i < AC_INLETS_MAX; i++) {
 		const Troupe__Inlets__Status *inlet = listing->inlets[i];

@@ -20,6 +20,9 @@ struct sh_sweep_job *sh_sweep_job_new(struct sh_sweeps *sweeps, struct ac_call *
 void sh_sweep_job_free(struct sh_sweep_job *job)
 {
 	ac_request_cancel(&job->request);
+	if (job->retries > 0) {
+		rt_timer_stop(job->sweeps->port.thread, &job->retry);
+	}
 	for (uint32_t i = 0; i < job->part_count; i++) {
 		ac_request_cancel(&job->parts[i].request);
 	}

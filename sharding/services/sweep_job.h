@@ -54,6 +54,8 @@ struct sh_sweep_job {
 	struct ac_request *request;
 	/* continues the job after its call to a key-value table in the meta group */
 	void (*then)(struct sh_sweep_job *job);
+	struct rt_timer retry; /* of the list of inlets; initialized once `retries` is above 0 */
+	uint32_t retries;
 	struct rt_arena arena;
 	Troupe__Sweeps__Start *given; /* the caller's request, if the command starts a sweep */
 	Troupe__Sweeps__Start start;  /* the request that is sent to the leaders */

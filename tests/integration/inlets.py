@@ -197,6 +197,9 @@ class OneNode(Calls, unittest.TestCase):
         self.call("inlet", "redrive", "pay", "--all", code=REFUSED)
         self.assertEqual([self.amounts(), self.amounts("b")], [[1], []])
         self.call("inlet", "redrive", "pay", "m1")
+        self.assertEqual([self.pay("m2", 2), deliver(self.node, "pay", "m2", {"to": "b"})], ["accepted", "parked"])
+        self.add_inlet({**DEPOSIT, "data": {"amount": 2}})
+        self.call("inlet", "redrive", "pay", "--all", code=REFUSED)
         self.assertEqual(self.amounts("b"), [1])
 
     def test_a_repeat_whose_events_have_expired_is_parked(self):

@@ -275,7 +275,8 @@ static enum tr_exit import_pass(struct import_run *run, const struct tr_transfer
 		err = tr_history_next(run->history, &event, &run->info);
 		if (err == RT_OK && pass == NULL) {
 			tr_replacement_count(&run->replacement, &event);
-		} else if (err == RT_OK && !import_passes_over(run, pass, &event)) {
+		} else if (err == RT_OK && (pass->mode == TR_TRANSFER_RELEASES ||
+						   !import_passes_over(run, pass, &event))) {
 			code = tr_transfer_add(transfer, &event);
 		}
 	}

@@ -16,7 +16,8 @@ enum replace_stage {
 	REPLACE_ALLOWED,
 	REPLACE_RETRACTED,
 	REPLACE_FREE,
-	REPLACE_KEPT
+	REPLACE_KEPT,
+	REPLACE_CANCELLED
 };
 
 struct replace_entity {
@@ -81,8 +82,10 @@ static void replace_hear(void *arg, uint32_t index, const struct troupe_answer *
 		entity->stage = entity->stage == REPLACE_OFFERED && answer->seq > 0
 					? REPLACE_ALLOWED
 					: REPLACE_FREE;
+		const bool is_news = entity->seq != answer->seq;
 		entity->seq = answer->seq;
-		if (entity->stage == REPLACE_ALLOWED && entity->seq > entity->given_seq) {
+		if (is_news && entity->stage == REPLACE_ALLOWED &&
+			entity->seq > entity->given_seq) {
 			tr_diagnostics_notice(round->all->report, entity->line,
 				"%s/%s has %s events, and is replaced by only %s", type, id,
 				tr_format_integer(entity->seq).text,
@@ -165,7 +168,7 @@ static void replace_hear_hold(void *arg, uint32_t index, const struct troupe_ans
 	}
 }
 
-/* Holds the offered entities, and releases those that this run has held and now keeps. */
+/* Holds the offered entities, and releases those that stay as they are. */
 static enum tr_exit replace_hold(const struct tr_replacement *all)
 {
 	struct replace_round round = {.code = TR_DONE};
@@ -178,7 +181,7 @@ static enum tr_exit replace_hold(const struct tr_replacement *all)
 		for (count = 0; count < ROUND_CALLS &&
 				(entity = ps_pid_table_next(&all->entities, &cursor)) != NULL;) {
 			const bool holds = entity->stage == REPLACE_OFFERED;
-			if (holds || (entity->stage == REPLACE_KEPT && entity->has_own_hold)) {
+			if (holds || entity->stage == REPLACE_KEPT) {
 				uint8_t page[128];
 				struct troupe_call call = replace_call(entity, page);
 				call.payload = holds ? AC_IMPORT_HOLD : AC_IMPORT_RELEASE;
@@ -196,7 +199,7 @@ void tr_replacement_cancel(struct tr_replacement *all)
 {
 	struct replace_entity *entity;
 	for (size_t cursor = 0; (entity = ps_pid_table_next(&all->entities, &cursor)) != NULL;) {
-		entity->stage = REPLACE_KEPT;
+		entity->stage = entity->has_own_hold ? REPLACE_KEPT : REPLACE_CANCELLED;
 	}
 	(void)replace_hold(all);
 }
@@ -232,7 +235,13 @@ static enum tr_exit replace_announce(const struct tr_replacement *all)
 enum tr_exit tr_replacement_plan(struct tr_replacement *all)
 {
 	all->count = all->entities.count;
-	enum tr_exit code = replace_hold(all);
+	/* The first check spares the entities that are in use a hold, and the second one is final. */
+	enum tr_exit code = replace_step(all, REPLACE_OFFERED, &(uint64_t){0});
+	struct replace_entity *entity;
+	for (size_t cursor = 0; (entity = ps_pid_table_next(&all->entities, &cursor)) != NULL;) {
+		entity->stage = entity->stage == REPLACE_KEPT ? REPLACE_KEPT : REPLACE_OFFERED;
+	}
+	code = code == TR_DONE ? replace_hold(all) : code;
 	code = code == TR_DONE ? replace_step(all, REPLACE_OFFERED, &(uint64_t){0}) : code;
 	code = code == TR_DONE ? replace_hold(all) : code; /* It releases those that stay. */
 	return code == TR_DONE ? replace_announce(all) : code;

@@ -443,7 +443,8 @@ enum tr_exit tr_sweep_run(const struct tr_options *options, Troupe__Sweeps__Star
 		if (start->frees && sweeping->counts.tombstones == 0 && !start->dry_run) {
 			tr_terminal_error(
 				"no id became free; is the entity deleted? Its tombstone also "
-				"stays for a schedule, and for a consumer that is behind");
+				"stays for a schedule, and for a consumer or an inlet that is "
+				"behind");
 			sweeping_fall_short(sweeping, LEFT_ENTITIES);
 		}
 		code = tr_sweeping_await(sweeping, start);

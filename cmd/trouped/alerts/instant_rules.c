@@ -271,9 +271,9 @@ static void instant_projection(
 }
 
 /* Adds one alert for all quarantined entities, except those that crashed a node, which have their
- * own alert. */
-static void instant_quarantined(
-	const json_t *threads, const struct td_alert_subject *subject, struct td_alert_list *out)
+ * own alert; or else one for those that an import holds. */
+static void instant_quarantined(const json_t *threads, bool are_held,
+	const struct td_alert_subject *subject, struct td_alert_list *out)
 {
 	const json_t *first = NULL;
 	size_t count = 0;
@@ -282,8 +282,9 @@ static void instant_quarantined(
 			json_object_get(json_array_get(threads, i), PR_FIELD(quarantined));
 		for (size_t k = 0; k < json_array_size(list); k++) {
 			const json_t *entity = json_array_get(list, k);
-			if (strstr(cmd_text_of(entity, PR_FIELD(reason)),
-				    "has ended a node twice") == NULL) {
+			const char *reason = cmd_text_of(entity, PR_FIELD(reason));
+			if (strstr(reason, "has ended a node twice") == NULL &&
+				are_held == (strcmp(reason, AC_BEING_REPLACED) == 0)) {
 				first = count++ == 0 ? entity : first;
 			}
 		}
@@ -299,7 +300,7 @@ static void instant_quarantined(
 		*bar = '/';
 	}
 	rt_shell_quote(name, &word);
-	if (strcmp(cmd_text_of(first, PR_FIELD(reason)), AC_BEING_REPLACED) == 0) {
+	if (are_held) {
 		td_alert_list_add(out, TD_QUARANTINED,
 			"%sThe entity %s accepts no calls: " AC_BEING_REPLACED, subject->on,
 			word.text);
@@ -422,7 +423,8 @@ void td_instant_rules_check(
 		instant_view_damage(json_array_get(views, i), subject, out);
 		instant_projection(json_array_get(views, i), subject, out);
 	}
-	instant_quarantined(json_object_get(status, PR_FIELD(threads)), subject, out);
+	instant_quarantined(json_object_get(status, PR_FIELD(threads)), false, subject, out);
+	instant_quarantined(json_object_get(status, PR_FIELD(threads)), true, subject, out);
 	instant_tokens(json_object_get(status, PR_FIELD(tokens)), out);
 	instant_issuers(json_object_get(status, PR_FIELD(issuers)), subject, out);
 	instant_inlets(json_object_get(status, PR_FIELD(inlets)), out);

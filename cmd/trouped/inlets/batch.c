@@ -77,7 +77,8 @@ void td_inlet_item_park(
 	why = rt_text_truncate(why, ERROR_BYTES);
 	item->message->error = RT_MUST(rt_arena_copy(&batch->arena, rt_bytes_chars(why), why.size));
 	pr_utf8_sanitize(item->message->error, why.size);
-	item->message->parked_ms = rt_clock_wall_ms();
+	item->message->parked_ms =
+		batch->is_redrive ? item->message->parked_ms : td_inlet_time_ms();
 	item->stage = TD_STAGE_PARK;
 }
 
@@ -126,12 +127,6 @@ static rt_err inlet_item_take_command(const struct td_inlet *inlet, struct td_in
 					      : item->order[0];
 	item->stage = ac_inlet_is_webhook(settings) ? TD_STAGE_ARRIVE
 						    : inlet_stage_after_arrival(settings);
-	if (item->recovered != NULL &&
-		!item->recovered->lost[sh_region_shard_of(
-			item->command.type, item->command.id, (uint32_t)item->recovered->n_lost)]) {
-		item->outcome = "ignored";
-		item->stage = TD_STAGE_DONE;
-	}
 	return RT_OK;
 }
 
@@ -155,6 +150,13 @@ static bool inlet_item_map(const struct td_inlet *inlet, struct td_inlet_batch *
 
 /* ---- calls ---- */
 
+/* Returns true if the message was handled before a recovery that has kept the entity's shard. */
+static bool inlet_item_has_survived(const struct td_inlet_item *item, const struct pr_call *to)
+{
+	return item->recovered != NULL && !item->recovered->lost[sh_region_shard_of(to->type,
+						  to->id, (uint32_t)item->recovered->n_lost)];
+}
+
 /* Finds the next entity other than the item's own that earlier rules choose for its message. */
 static bool inlet_item_find_earlier(const struct td_inlet *inlet, struct td_inlet_batch *batch,
 	struct td_inlet_item *item, struct pr_call *out)
@@ -168,6 +170,8 @@ static bool inlet_item_find_earlier(const struct td_inlet *inlet, struct td_inle
 			ac_inlet_read_command(object, &batch->arena, out, &info) == RT_OK &&
 			inlet_entity_hash(out) != item->order[0]) {
 			out->expected = PS_SEQ_MAX; /* Only a repeat gets past that. */
+			item->recovered =
+				inlet_item_has_survived(item, out) ? item->recovered : NULL;
 			if (item->first_entity == inlet_entity_digest(out)) {
 				item->first_entity = 0;
 			}
@@ -199,15 +203,24 @@ static struct pr_call inlet_item_pin(const char *mapper, const struct td_inlet_i
 	return in;
 }
 
-/* Compares a webhook with its first arrival. A redrive is an operator's word that it is to run. */
+/* Such a message is redriven only by its id, which is an operator's word that it is to run. */
+static bool inlet_item_is_forced(
+	const struct td_inlet_batch *batch, const struct td_inlet_item *item)
+{
+	return batch->is_redrive && strcmp(item->message->error, AC_INLET_PINNED) == 0;
+}
+
+/* Compares a webhook with its first arrival. */
 static void inlet_item_take_arrival(const struct td_inlet *inlet,
 	const struct td_inlet_batch *batch, struct td_inlet_item *item)
 {
 	const struct rt_bytes first = item->call.out.payload;
-	if (first.size == ARRIVAL_BYTES && !batch->is_redrive) {
+	if (first.size == ARRIVAL_BYTES && !inlet_item_is_forced(batch, item)) {
+		const uint64_t came_ms =
+			batch->is_redrive ? item->message->parked_ms : td_inlet_time_ms();
 		const uint32_t entity = (uint32_t)rt_get_le(first.data, 4);
 		item->first_entity = entity != inlet_entity_digest(&item->command) ? entity : 0;
-		item->is_late = td_inlet_time_ms() > rt_get_le(first.data + 4, 6) + LATE_MS;
+		item->is_late = came_ms > rt_get_le(first.data + 4, 6) + LATE_MS;
 	}
 	item->stage = inlet_stage_after_arrival(inlet->settings);
 }
@@ -228,6 +241,11 @@ static bool inlet_item_prepare(const struct td_inlet *inlet, struct td_inlet_bat
 		return true;
 	}
 	if (item->stage == TD_STAGE_LOOK && !inlet_item_find_earlier(inlet, batch, item, in)) {
+		return false;
+	}
+	if (item->stage == TD_STAGE_SEND && inlet_item_has_survived(item, in)) {
+		item->outcome = "ignored";
+		item->stage = TD_STAGE_DONE;
 		return false;
 	}
 	if (item->stage == TD_STAGE_PIN || item->stage == TD_STAGE_ARRIVE) {
@@ -274,8 +292,7 @@ static bool inlet_item_take_answer(struct td_inlet *inlet, struct td_inlet_batch
 	} else if (item->stage == TD_STAGE_ARRIVE && is_decided) {
 		inlet_item_take_arrival(inlet, batch, item);
 	} else if ((item->stage == TD_STAGE_PIN && code == TROUPE__CODE__CODE_BAD_REQUEST &&
-			   !(batch->is_redrive &&
-				   strcmp(item->message->error, AC_INLET_PINNED) == 0)) ||
+			   !inlet_item_is_forced(batch, item)) ||
 		   (code == TROUPE__CODE__CODE_CONFLICT && item->call.in.expected == PS_SEQ_MAX)) {
 		td_inlet_item_park(batch, item, rt_bytes_str(AC_INLET_PINNED));
 	} else if (item->stage == TD_STAGE_PIN &&
