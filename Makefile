@@ -46,7 +46,7 @@ space := $() $()
 hash  := \#
 
 # Each release raises the minor version; tests/lint/versions.py lists the other places that name it.
-VERSION := 0.22.0
+VERSION := 0.23.0
 PREFIX ?= /usr/local
 DESTDIR ?=
 # For tests and benchmarks the system's goes before a version manager's, which is seldom built as fast.
