@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "actors/call/operations.h"
+#include "actors/consumer/tables/tables.h"
 #include "actors/module/crash_blame.h"
 #include "proto/troupe.pb-c.h"
 #include "proto/validate.h"
@@ -230,6 +231,24 @@ static void node_calls_scrub(struct sh_node *node, struct ac_call *call)
 	sh_scrub_answer(node->scrub, call);
 }
 
+static void node_calls_tables(struct sh_node *node, struct ac_call *call)
+{
+	struct rt_errinfo info = {0};
+	char *response = NULL;
+	const rt_err err =
+		ac_tables_respond(call->in.payload, node->self.cluster, &response, &info);
+	if (err == RT_OK) {
+		ac_call_payload_take(call, (uint8_t *)response, strlen(response));
+	} else {
+		ac_call_fail(call,
+			err == RT_E_AGAIN      ? TROUPE__CODE__CODE_CONFLICT
+			: err == RT_E_TOOLARGE ? TROUPE__CODE__CODE_TOO_LARGE
+					       : TROUPE__CODE__CODE_BAD_REQUEST,
+			"%s", info.text);
+	}
+	sh_node_answered(node, call);
+}
+
 /* The handlers of the operations that the node itself serves (AC_BY_NODE), except those that
  * answer_at_once completes on the submitting thread. */
 static void (*const handlers[AC_OPERATIONS])(struct sh_node *node, struct ac_call *call) = {
@@ -242,6 +261,7 @@ static void (*const handlers[AC_OPERATIONS])(struct sh_node *node, struct ac_cal
 	[AC_OP_CLUSTER_SCRUB] = node_calls_scrub,
 	[AC_OP_CLUSTER_USAGE] = sh_node_answer_usage,
 	[AC_OP_CLUSTER_SWEEPS] = sh_node_answer_swept,
+	[AC_OP_CLUSTER_TABLES] = node_calls_tables,
 	[AC_OP_CLUSTER_ENTER] = sh_node_answer_enter,
 };
 

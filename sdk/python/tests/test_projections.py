@@ -2,6 +2,7 @@
 import asyncio
 import contextlib
 import functools
+import json
 import re
 import shutil
 import sqlite3
@@ -308,8 +309,9 @@ class WithSqlite(Projected):
             async with await self.work(self.source, seen, nodes=earlier.url), troupe.AsyncClient(earlier.url) as client:
                 for _ in range(2):
                     await seen.reached((await client.send("e1", self.source.add(9))).position, 60)
-        with seen._open() as tables:
-            tables.rebuild(ordered=True)
+        state = json.loads(self.sql("SELECT state FROM troupe_projections")[0])
+        state.update(last=2, next={**state["live"], "generation": 2, "place": "troupe_rebuild_a_2_b", "awaited": False})
+        self.sql(f"UPDATE troupe_projections SET state = '{json.dumps(state)}'")
         at = await self.add(1)
         await self.work(seen)
         await self.logged("its tables belong to the cluster")

@@ -9,15 +9,15 @@ import time
 from collections.abc import Callable, Sequence
 from typing import Any, Literal
 
-from ._consumer import Delivery, Start, check_cause_wait, check_version, consumer_name, start_fields
-from ._database import borrow, check_connect, open_connection
+from . import _bookkeeping as bookkeeping
+from ._bookkeeping import Definition
+from ._consumer import Start, check_cause_wait, check_version, consumer_name, start_fields
+from ._database import Connection, borrow, check_connect, open_connection
 from ._delete import CHANGED, DELETED, Changed
 from ._errors import Gone, Timeout
 from ._feed import Interest, Source
-from ._generations import TORN, Definition
 from ._history import why_gone, why_stopped
 from ._results import Cursor, Positions, Stored, offsets_of
-from ._shadow import Schema
 from ._tables import Tables
 
 
@@ -29,8 +29,8 @@ class Projection:
         self._definition, self._interest, self._function = definition, definition.interest, definition.function
         self._connect, self._cause_wait, self._parks, self._start = connect, cause_wait, parks, start
 
-    def _open(self) -> contextlib.closing[Tables]:
-        return contextlib.closing(Tables(self._definition, open_connection(self._connect)))
+    def _open(self) -> contextlib.closing[Connection]:
+        return contextlib.closing(open_connection(self._connect))
 
     def wait(self, position: Positions, timeout: float = 10) -> None:
         """Blocks until the tables include the events at `position`, such as `sent.position`.
@@ -39,28 +39,29 @@ class Projection:
         tables were built from an event history that the cluster no longer has.
         """
         wanted, deadline, tries = offsets_of(position), time.monotonic() + timeout, 0
-        with self._open() as tables:
-            while why := self._lacks(tables, wanted, (late := time.monotonic() > deadline) or tries % 40 == 39):
+        with self._open() as db:
+            while why := self._lacks(db, wanted, (late := time.monotonic() > deadline) or tries % 40 == 39):
                 if late:
                     with contextlib.suppress(Exception):  # The tables may not exist.
                         places = ",".join(f"{shard}:{offset}" for shard, offset in wanted.items())
-                        why += why_stopped(consumer_name(self.name), tables.identity(tables.read()[0]), places)
+                        database = bookkeeping.identity(db, bookkeeping.read(db, self.name).state.get("id", ""))
+                        why += why_stopped(consumer_name(self.name), database, places)
                     raise Timeout(f"projection {self.name} is behind after {timeout:g} s: {why}")
                 tries += 1
                 time.sleep(min(tries, 50) / 1000)
 
-    def _lacks(self, tables: Tables, wanted: dict[int, int], slow: bool) -> str:
+    def _lacks(self, db: Connection, wanted: dict[int, int], slow: bool) -> str:
         """What the tables lack. The cluster is asked about their history if they lack nothing, or are `slow`."""
         try:
-            state, position = tables.read()
-        except tables.db.driver.DatabaseError as error:
+            position, live, state, asked = bookkeeping.read(db, self.name)
+        except db.driver.DatabaseError as error:
             return repr(error)
-        live, next, version = state["live"], state["next"], self._definition.version
-        if position is None or position == TORN:
+        next, version = state.get("next"), self._definition.version
+        if position is None or position.startswith("torn:"):
             return position or "no worker has created its tables yet"
-        if live["version"] < version:
-            return f"its tables are at version {live['version']}, and this program has {version}"
-        if next and next["awaited"] and next["version"] <= version:
+        if live < version:
+            return f"its tables are at version {live}, and this program has {version}"
+        if next and next["awaited"] and next["version"] <= version or live <= asked.get("version", 0) <= version:
             return "it is being rebuilt"
         at, noted = Cursor(position), state.get("gone") or {}
         why = ", ".join(f"it is at {one}:{at[one]} and needs {one}:{to}" for one, to in wanted.items() if at[one] < to)
@@ -79,15 +80,14 @@ class Projection:
 
     def rebuild(self) -> None:
         """Asks the workers to fill new tables, which then replace the live tables. `wait` blocks until they have."""
-        with self._open() as tables:
-            tables.rebuild(ordered=False)
+        with self._open() as db:
+            bookkeeping.ask_for_rebuild(db, self._definition)
 
     def _fill(self, connection: object, events: list[Stored[bytes]]) -> None:
         """For the test kit: makes the tables in a database that is open, and applies events."""
         db = borrow(connection)
         try:
-            tables = Tables(self._definition, db, strict=True)
-            tables.apply(tables.prepare()["live"], Delivery(0, events, [], "", "", []))
+            Tables(self._definition, db, strict=True).fill(events)
         finally:
             db.release()
 
@@ -146,8 +146,8 @@ def projection(source: Source, *sources: Source, connect: Any, setup: str | Sequ
     """
     check_connect(connect)
     start_fields(start)
-    schema = Schema(_texts("setup", setup), _texts("reset", reset), _texts("tables", tables))
-    if schema.setup and schema.tables and not schema.reset:
+    schema = _texts("setup", setup), _texts("reset", reset), _texts("tables", tables)
+    if tuple(map(bool, schema)) == (True, False, True):
         raise TypeError("`tables` is for tables that migrations create; with `setup`, give `reset`, which undoes it")
     check_version(version)
     if on_error not in ("stop", "park"):
@@ -161,6 +161,6 @@ def projection(source: Source, *sources: Source, connect: Any, setup: str | Sequ
     def make(function: Callable[[Stored[Any], Any], object]) -> Projection:
         _check_function(function)
         definition = Definition(name or function.__name__, Interest([source, *sources], tag, function), function,
-                                schema, source_of(function), version, parallel, notices)
+                                *schema, source_of(function), version, parallel, notices)
         return Projection(definition, connect, wait_seconds, on_error == "park", start)
     return make

@@ -1,57 +1,57 @@
-"""Runs a projection in a worker, with one cluster session for each generation of tables that the worker writes."""
+"""Runs a projection in a worker. A node says which sessions it needs, and which SQL (docs/projection-protocol.md)."""
 from __future__ import annotations
 
 import asyncio
 import contextlib
+import itertools
 import json
 import logging
+import os
 import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from typing import NamedTuple, TypeVar
+from typing import TypeVar
 
 from . import _wire as wire
+from ._bookkeeping import identity
 from ._client import _checked
 from ._consumer import DONE, FAILED, STALE, Consumer, Delivery, Member, Order, consumer_name, start_fields
 from ._database import is_contention, is_violation, open_connection
 from ._delete import CHANGED, DELETED
 from ._digest import digest
-from ._errors import BadRequest, Error, NotFound, Refused, Unreadable
-from ._generations import Json, Stale
+from ._errors import BadRequest, Busy, Error, Forbidden, NotFound, Refused, TooLarge, Unauthenticated, Unreadable
 from ._link import cancel
 from ._projection import Projection
 from ._results import Cursor
-from ._shadow import CannotShadow
-from ._tables import EventFailed, Replaced, Tables
+from ._scripts import CheckFailed, Json, run_script
+from ._tables import REPLACED, EventFailed, Replaced, Stale, Tables
 
 T = TypeVar("T")
 log = logging.getLogger("troupe")
 _LOOK_SECONDS = .5  # between looks at the database's state, which other programs change
-_SUSPEND_SECONDS = 5  # after a swap that has failed
-_NOTE_SECONDS = 30  # between notes that the tables are of another history, which workers of that history remove
-_CHALLENGE_SECONDS = 3  # how long a live worker of another cluster may take to remove that note
-_CHALLENGE_LOOK_SECONDS = .1
+_QUIET_LOOKS = 60  # After so many looks without a change, the node is asked all the same.
+_SUSPEND_SECONDS = _CHALLENGE_SECONDS = 0  # The node's defaults apply, except in tests.
 _QUIET_POLLS = 3  # After so many polls without an objection, the cluster has accepted the position.
-_PATIENT_SWAPS = 2  # So many attempts to swap are put off if the live tables are ahead of the new ones.
+_NO_PLAN = {"database": "", "cluster": "", "generation": 1, "rebuilding": False, "outdated": False, "foreign": False}
 
 
 class _Thread:
     """A connection and the thread that uses it. A connection that has failed is reopened."""
 
-    def __init__(self, projection: Projection) -> None:
-        self._projection = projection
+    def __init__(self, projection: Projection, strict: bool = False) -> None:
+        self._projection, self._strict = projection, strict
         self._executor = ThreadPoolExecutor(1, "troupe-" + projection.name)
         self._tables: Tables | None = None
 
     def _run(self, work: Callable[[Tables], T]) -> T:
         if not self._tables:
-            self._tables = Tables(self._projection._definition, open_connection(self._projection._connect))
+            self._tables = Tables(self._projection._definition, open_connection(self._projection._connect), self._strict)
         try:
             return work(self._tables)
         except Exception as error:
             if isinstance(error, EventFailed) and not self._tables.blames_event(error):
                 error.index = -1
-            if not self._tables.is_alive():
+            if not self._tables.db.is_alive():
                 self._close()
             raise
 
@@ -69,18 +69,9 @@ class _Thread:
         await closed
 
 
-class _Plan(NamedTuple):
-    """What a session is for. When that changes, another session replaces it."""
-
-    database: str
-    generation: Json
-    created_ms: int = 0
-    problem: str = ""
-    outdated: bool = False
-
-
 def _text(error: BaseException) -> str:
-    return (str(error) if type(error) in (RuntimeError, ValueError, EventFailed, Refused) else repr(error))[:900]
+    text = str(error) if type(error) in (RuntimeError, ValueError, EventFailed, CheckFailed, Refused) else repr(error)
+    return text[:900].encode(errors="replace").decode().replace("\0", " ")
 
 
 def _which(arguments: Json) -> list[int] | None:
@@ -94,16 +85,15 @@ def _which(arguments: Json) -> list[int] | None:
 
 
 class _Session(Consumer):
-    def __init__(self, runner: ProjectionRunner, plan: _Plan) -> None:
+    """Writes one generation. When its plan changes, another session replaces it."""
+
+    def __init__(self, runner: ProjectionRunner, plan: Json) -> None:
         super().__init__(consumer_name(runner.projection.name), runner.member)
-        self._runner, self.plan, self._rebuilding = runner, plan, "place" in plan.generation
-        self._thread = _Thread(runner.projection) if self._rebuilding else runner.live
-        self._parked = 0
-        self._problem, self._suspended_until = plan.problem, 0.
-        self.caught_up, self.swaps = False, 0
-        self.gone: str | None = None
-        self.accepted = 0  # polls since the Join in which the cluster has not objected to the position
-        self.noted_until = 0.
+        self._runner, self.plan, self._parked, self._problem = runner, plan, 0, plan["problem"]
+        self._thread = _Thread(runner.projection, strict=True) if plan["rebuilding"] else runner.live
+        self.facts = {"cluster": plan["cluster"], "generation": plan["generation"], "gone": None}
+        self.key = "next" if plan["rebuilding"] else "live"
+        self._accepted = 0  # polls since the Join in which the cluster has not objected to the position
         self.failed: dict[int, int] = {}  # the offsets of failed deliveries' events by shard, until they are passed
         self.task = asyncio.create_task(self._run())
 
@@ -112,98 +102,86 @@ class _Session(Consumer):
             await self.run()
         finally:
             self._runner.wake.set()
-            if self._rebuilding:
+            if self.plan["rebuilding"]:
                 await self._thread.close()
+
+    async def _is_replaced(self, error: Exception) -> bool:
+        """A rebuild also ends if another worker has removed its tables, or the error makes the node give it up."""
+        unfit = isinstance(error, CheckFailed) and error.kind == "unfit"
+        done = await self._runner.do("explain", self, error=_text(error), unfit=unfit) if self.key == "next" else {}
+        if replaced := isinstance(error, Replaced) or "replaced" in done:
+            self._runner.wake.set()
+        return replaced
 
     async def _progress(self) -> tuple[str, str]:
         """The position, or the problem that keeps this worker from writing."""
-        if self.plan.problem:
-            return "", self.plan.problem
-        if time.monotonic() < self._suspended_until:
-            return "", self._problem
+        if self.plan["problem"]:
+            return "", self.plan["problem"]
         try:
-            position, self._parked = await self._thread.call(lambda tables: tables.progress(self.plan.generation))
+            position, self._parked = await self._thread.call(lambda tables: tables.progress(self.plan["writer"]))
             return position, ""
-        except Replaced:
-            self._runner.wake.set()
-            raise Error("the projection's tables were replaced by a rebuild") from None
         except Exception as error:
-            if not await self._has_lost_shadow():
-                self._runner.complain(error)
+            with contextlib.suppress(Exception):
+                if await self._is_replaced(error):
+                    return "", REPLACED
+            self._runner.complain(error)
             return "", _text(error)
-
-    async def _has_lost_shadow(self) -> bool:
-        """After a failure: another worker may have swapped or aborted the rebuild, and removed its tables."""
-        with contextlib.suppress(Exception):
-            if self._rebuilding and (await self._runner.live.call(Tables.read))[0]["next"] != self.plan.generation:
-                self._runner.wake.set()
-                return True
-        return False
 
     async def describe(self) -> bytes:
         projection, plan = self._runner.projection, self.plan
-        await self._runner.identify()
-        self.accepted, foreign = 0, self._runner.foreign()
-        position, self._problem = ("", foreign) if foreign else await self._progress()
-        claim = projection._definition.claim
-        source = plan.generation["source"] if projection._definition.writes(plan.generation) else claim["source"]
-        start = start_fields(projection._start)
-        if projection._start == "now" and plan.generation["generation"] > 1:  # A rebuild begins where the first did.
-            start = wire.number(10, plan.created_ms)
+        if not plan["problem"] and (await self._runner.ask({"task": "identify"}))["cluster"] != plan["cluster"]:
+            self._runner.wake.set()
+            raise Error("the nodes now belong to another cluster")
+        self._accepted, (position, self._problem) = 0, await self._progress()
+        claim, start = projection._definition.claim, start_fields(projection._start)
+        if projection._start == "now" and plan["generation"] > 1:  # A rebuild begins where the first did.
+            start = wire.number(10, plan["createdMs"])
         return (wire.number(1, 1) + b"".join(wire.text(2, one) for one in claim["types"]) + wire.text(3, claim["tag"])
-                + wire.number(4, claim["version"]) + wire.text(5, source) + wire.text(6, self._runner.code) + start
-                + wire.text(13, plan.database) + wire.number(14, plan.generation["generation"])
-                + wire.number(15, self._rebuilding) + wire.text(16, position)
+                + wire.number(4, claim["version"]) + wire.text(5, plan.get("source", claim["source"])) + start
+                + wire.text(6, self._runner.code) + wire.text(13, plan["database"])
+                + wire.number(14, plan["generation"]) + wire.number(15, plan["rebuilding"]) + wire.text(16, position)
                 + wire.number(17, max(1, round(projection._cause_wait * 1000))) + wire.number(18, projection._parks)
-                + wire.number(19, self._parked) + wire.text(20, self._problem) + wire.number(21, plan.outdated)
-                + wire.number(24, bool(foreign)) + wire.number(25, DELETED in projection._definition.notices)
+                + wire.number(19, self._parked) + wire.text(20, self._problem) + wire.number(21, plan["outdated"])
+                + wire.number(24, plan["foreign"]) + wire.number(25, DELETED in projection._definition.notices)
                 + wire.number(26, CHANGED in projection._definition.notices))
 
     async def polled(self, caught_up: bool, gone: str) -> None:
-        if caught_up or gone != (self.gone or ""):
+        if caught_up or gone != self.facts["gone"]:
             self._runner.wake.set()
-        self.caught_up, self.gone = caught_up, gone
-        self.accepted = 0 if gone or self._problem else self.accepted + 1
+        self.facts.update(caughtUp=caught_up, gone=gone)
+        self._accepted = 0 if gone or self._problem else self._accepted + 1
 
-    def suspend(self, problem: str) -> None:
-        """Shows a problem in the cluster for a while."""
-        self._problem, self._suspended_until = problem, time.monotonic() + _SUSPEND_SECONDS
-        self.rejoin()
+    async def _claim(self) -> None:
+        if not self._runner.owned:
+            with contextlib.suppress(Exception):  # It is tried again.
+                await self._runner.do("claim", self)
+                self._runner.owned = True
 
     async def check(self) -> None:
-        """Joins again when the problem has gone."""
-        if self._problem and not self.plan.problem:
-            with contextlib.suppress(Error):
-                if (await self._progress())[1] != self._problem:
-                    self.rejoin()
+        if self._problem and (await self._progress())[1] != self._problem:
+            self.rejoin()
+        if self._accepted >= _QUIET_POLLS:
+            await self._claim()
 
     async def deliver(self, delivery: Delivery) -> None:
-        runner, generation = self._runner, self.plan.generation
         try:
-            self._parked = await self._thread.call(lambda tables: tables.apply(generation, delivery))
+            self._parked = await self._thread.call(lambda tables: tables.apply(self.plan["writer"], delivery))
         except Stale as stale:
             return self.report(delivery.ticket, STALE, more=wire.text(5, stale.args[0]))
-        except Replaced as error:
-            runner.wake.set()
-            return self.report(delivery.ticket, FAILED, str(error))
-        except CannotShadow as error:
-            why = error
-            runner.wake.set()
+        except Exception as error:
             try:
-                return await runner.live.call(lambda tables: tables.fall_back(generation["generation"], why))
+                if await self._is_replaced(error):
+                    return self.report(delivery.ticket, FAILED, REPLACED)
             except Exception as refusal:
                 return self._fail(delivery, refusal)
-        except Exception as error:
-            if await self._has_lost_shadow():
-                return self.report(delivery.ticket, FAILED, "the projection's tables were replaced by a rebuild")
             return self._fail(delivery, error)
         for index, text, _ in delivery.park:
             log.warning("projection %s parks the event at %s: %s", self.name, delivery.events[index].position, text)
         if self.failed:
             at = Cursor(delivery.to)
             self.failed = {shard: offset for shard, offset in self.failed.items() if at[shard] < offset}
-        runner.recover(self)
-        await runner.claim()
+        self._runner.recover(self)
+        await self._claim()
         self.report(delivery.ticket, DONE, more=wire.number(7, self._parked))
 
     def _fail(self, delivery: Delivery, error: Exception) -> None:
@@ -219,43 +197,30 @@ class _Session(Consumer):
         self.report(delivery.ticket, FAILED, _text(error), wire.number(4, index + 1))
 
     async def order(self, order: Order) -> None:
-        runner, foreign = self._runner, self._runner.foreign()
-
-        def obey(tables: Tables) -> tuple[Json, int]:
-            arguments, reply = json.loads(order.arguments or "{}"), {}
-            if order.verb in ("rebuild", "take-over"):
-                if order.verb == "rebuild":
-                    if foreign and tables.read()[0]["next"]:  # The other cluster's rebuild will never end.
-                        tables.abort()
-                    tables.rebuild(ordered=True)
-                tables.belong_to(runner.cluster or "", take=True)
-            elif foreign and order.verb != "parked":
-                raise Refused(foreign)
-            elif order.verb == "abort":
-                tables.abort()
-            elif order.verb == "parked":
-                limit = arguments.get("limit", 100)
-                if type(limit) is not int or limit < 0:
+        def obey(tables: Tables) -> Json:
+            if order.verb == "parked":
+                if type(limit := arguments.get("limit", 100)) is not int or limit < 0:
                     raise Refused(f"limit: expected a number of events, found {limit!r:.80}")
-                reply = tables.parked(min(limit, 1000))
-            elif order.verb == "redrive":
-                reply = tables.redrive(_which(arguments))
-            elif order.verb != "drop":
-                raise Refused(f"this worker does not support the operation {order.verb}")
-            elif _which(arguments) or arguments.get("all") is True:
-                reply = tables.drop(_which(arguments))
-            else:
+                return tables.parked(writer, min(limit, 1000))
+            if order.verb == "drop" and not _which(arguments) and arguments.get("all") is not True:
                 raise Refused("drop needs the `shard` and `offset` of one event, or `all`")
-            return reply, self._parked if self._rebuilding else tables.parked(0)["count"]
+            reply = (tables.drop if order.verb == "drop" else tables.redrive)(writer, _which(arguments))
+            if not self.plan["rebuilding"]:
+                self._parked = tables.parked(writer, 0)["count"]
+            return reply
 
         try:
-            if order.verb in ("rebuild", "take-over") and (foreign or self.gone):
-                await runner.challenge(foreign or self.gone or "", self.plan.generation)
-            reply, self._parked = await self._runner.live.call(obey)
+            arguments = json.loads(order.arguments or "{}")
+            writer: Json = (await self._runner.do(order.verb, self)).get("writer", {})
+            reply = await self._runner.live.call(obey) if writer else {}
             self.report(order.ticket, DONE, more=wire.text(6, json.dumps(reply)) + wire.number(7, self._parked))
         except Exception as error:
             self.report(order.ticket, FAILED, _text(error))
         self._runner.wake.set()
+
+
+class _Declined(Error):
+    """The node does not take the call. A session shows that in the cluster, or ends the worker if its token is bad."""
 
 
 class ProjectionRunner:
@@ -266,56 +231,47 @@ class ProjectionRunner:
         self.wake = asyncio.Event()
         self._sessions: list[_Session] = []
         self._said: dict[object, str] = {}
-        self._database = ("", "")  # the id in the state, and the identity that was made of it
-        self._first = True
-        self.cluster: str | None = None  # its id; "": the nodes are too old to tell
-        self._owner = ""  # the cluster that fills the tables, as the database said last
+        self._seen: Json = {}  # the node's last response to "look"
+        self._watched: object = None  # the rows of its script `watch`; None makes the next look ask the node
+        self.owned = True  # The tables belong to a cluster.
 
-    async def identify(self, timeout: float = 10) -> None:
-        """Asks which cluster this is. It may be another one at each Join, at the same addresses."""
+    async def ask(self, request: Json) -> Json:
+        body = wire.text(4, "tables") + wire.blob(5, json.dumps(request).encode())
         try:
-            answer = await self.member.client._calls.call(wire.CLUSTER, wire.text(4, "presence"), timeout, json=False)
-            cluster = wire.parse(_checked(answer).payload, [b""])[0].decode()
-        except (BadRequest, NotFound):
-            cluster = ""
-        else:
-            if not cluster:
-                raise Error("the node has not joined a cluster yet")
-        if cluster != self.cluster:
-            self.cluster = cluster
-            self.wake.set()
+            return dict(json.loads(_checked(await self.member.client._calls.call(wire.CLUSTER, body, 10)).payload))
+        except (BadRequest, NotFound, TooLarge, Forbidden, Unauthenticated) as error:
+            raise _Declined(f"{error}; if a node is older than this package, upgrade the nodes first") from None
 
-    def foreign(self) -> str:
-        """Why the tables are not this cluster's to write; "" if they are."""
-        if not self._owner or self.cluster in (None, "", self._owner):
-            return ""
-        name = consumer_name(self.projection.name)
-        return (f"its tables belong to the cluster {self._owner}, but the worker is connected to {self.cluster}. To "
-                "test a restored backup, give the worker another database. If the first cluster is gone for good, run "
-                f"`troupe projection rebuild {name}`, or if no event was lost, `troupe projection take-over {name}`")
+    async def _run_script(self, script: Json) -> Json:
+        await asyncio.sleep(script.get("pauseMs", 0) / 1000)
+        try:
+            return {"rows": await self.live.call(lambda tables: run_script(tables.db, script, tables.definition.own))}
+        except Exception as error:
+            return {"error": _text(error), "check": error.kind if isinstance(error, CheckFailed) else "",
+                    "busy": is_contention(error)}
 
-    async def claim(self) -> None:
-        """Records this cluster as the owner of tables without one. Call it once it has accepted their position."""
-        cluster = self.cluster or ""
-        if not self._owner and cluster:
-            with contextlib.suppress(Exception):  # It is tried again.
-                await self.live.call(lambda tables: tables.belong_to(cluster))
-                self._owner = cluster
-
-    async def challenge(self, why: str, generation: Json) -> None:
-        """Raises if a worker of another cluster writes the tables. Such a worker removes this note at once."""
-        await self.live.call(lambda tables: tables.note_gone(why))
-        for session in self._sessions:
-            session.noted_until = time.monotonic() + _NOTE_SECONDS
-        # Other workers of this cluster put the note back, so one look at the end could miss its removal.
-        for _ in range(round(_CHALLENGE_SECONDS / _CHALLENGE_LOOK_SECONDS)):
-            await asyncio.sleep(_CHALLENGE_LOOK_SECONDS)
-            state = (await self.live.call(Tables.read))[0]
-            if not state.get("gone") and state["live"] != generation:  # The end of a rebuild removes the note too.
-                raise Refused(f"a rebuild of {self.projection.name} is ending; try again if it is still needed")
-            if not state.get("gone"):
-                raise Refused(f"a worker of another cluster writes the tables of {self.projection.name}; stop it "
-                              "first, or give the workers of this cluster another database")
+    async def do(self, task: str, *sessions: _Session, **more: object) -> Json:
+        """Runs the node's scripts for a task, and returns its last response."""
+        own = self.projection._definition
+        request: Json = {
+            "task": task, "seed": os.urandom(8).hex(), "timeMs": int(time.time() * 1000), "results": [], **more,
+            "dialect": await self.live.call(lambda tables: "sqlite" if tables.db.sqlite else "postgresql"),
+            "suspendMs": round(_SUSPEND_SECONDS * 1000), "challengeMs": round(_CHALLENGE_SECONDS * 1000),
+            "projection": {"name": own.name, "consumer": consumer_name(own.name), "claim": own.claim,
+                           "tables": own.tables, "hasSetup": bool(own.setup), "hasReset": bool(own.reset),
+                           "words": ["`setup`", "`reset`", "`tables`"]}}
+        for session in sessions:
+            request[session.key] = dict(session.facts)
+            if task == "look":
+                session.facts["caughtUp"] = False
+        while "script" in (done := await self.ask(request)):
+            request["replayer"] = done["replayer"]
+            request["results"].append(await self._run_script(done["script"]))
+        for level, text in done["log"]:
+            log.log(logging.getLevelName(level.upper()), "%s", text)
+        if "error" in done:
+            raise (BadRequest if done["fatal"] else Busy if done["busy"] else RuntimeError)(done["error"])
+        return done
 
     def complain(self, error: Exception, who: object = None) -> None:
         if self._said.get(who) != _text(error):
@@ -327,118 +283,59 @@ class ProjectionRunner:
         if not any(session.failed for session in self._sessions) and self._said.pop(who, ""):
             log.info("projection %s has recovered and continues", self.projection.name)
 
-    def _look(self, tables: Tables) -> Json:
-        if not self._database[0]:
-            tables.forget_layout()
-        state = tables.prepare(self._first, self._owner if self.cluster == "" else self.cluster)
-        self._first = False
-        if self._database[0] != state["id"]:
-            self._database = state["id"], tables.identity(state)
-        return state
+    async def _look(self, is_due: bool) -> list[Json]:
+        before, self._watched, last = self._watched, None, self._seen
+        watched = await self._run_script(last["watch"]) if last else None
+        if is_due or before is None or watched != before or last["again"]:
+            seen = await self.do("look", *self._sessions, memory=last.get("memory"))
+            seen["database"] = last["database"] if before and seen["id"] == last["id"] else (
+                await self.live.call(lambda tables: identity(tables.db, seen["id"])))
+            if "note" in seen and seen["note"] != last.get("note"):
+                log.warning("%s", seen["note"])
+            self._seen, self.owned = seen, seen["owned"]
+        self._watched = watched
+        return [{**plan, "database": self._seen["database"]} for plan in self._seen["plans"]]
 
-    def _plans(self, state: Json) -> list[_Plan]:
-        definition, live, next = self.projection._definition, state["live"], state["next"]
-        plan, name, plans = _Plan(self._database[1], live, state["createdMs"]), self.projection.name, []
-        if self._owner and self.cluster is None:
-            return [plan._replace(problem="the worker does not know the cluster's id yet")]
-        if foreign := self.foreign():
-            self._note(f"projection {name} stops: {foreign}")
-            return [plan._replace(problem=foreign)]
-        if definition.builds(next):
-            plans.append(plan._replace(generation=next))
-        rebuild = f"run: troupe projection rebuild {consumer_name(name)}"
-        versions = f"its tables are at version {live['version']}, and this program has {definition.version}"
-        if definition.writes(live):
-            plans.append(plan)
-        if plans:
-            return plans
-        if live["version"] > definition.version:
-            plans.append(plan._replace(outdated=True, problem=f"{versions}; to go back, {rebuild}"))
-            self._note(f"projection {name} stops writing: {versions}")
-        elif live["version"] == definition.version:
-            self._note(f"projection {name} stops writing: its tables belong to another projection now")
-        else:
-            advice = (f"the rebuild was aborted; {rebuild}"
-                      if state.get("aborted") == definition.version else "another release is rebuilding them" if next
-                      else "a rebuild needs `reset`, the SQL that undoes `setup`, or `tables`")
-            plans.append(plan._replace(problem=f"{versions}; {advice}"))
-            self._note(f"projection {name} waits: {plans[0].problem}")
-        return plans
-
-    def _note(self, text: str) -> None:
-        if text and self._said.get("note") != text:
-            log.warning("%s", text)
-        self._said["note"] = text
-
-    async def _follow(self, plans: list[_Plan]) -> None:
+    async def _follow(self, plans: list[Json]) -> None:
         """Starts and ends sessions until there is one for each plan."""
         for session in list(self._sessions):
             if session.task.done():
                 session.task.result()
-            if session.plan not in plans:
-                await cancel(session.task)
-                self._sessions.remove(session)
-                self._said.pop(session, None)
-                if "place" in session.plan.generation:
-                    with contextlib.suppress(Exception):
-                        await self.live.call(lambda tables: tables.sweep(tables.read()[0]))
+            if session.plan in plans:
+                await session.check()
+                continue
+            await cancel(session.task)
+            self._sessions.remove(session)
+            self._said.pop(session, None)
+            if session.plan["rebuilding"]:
+                with contextlib.suppress(Exception):
+                    await self.do("sweep")
         self._sessions += [_Session(self, plan) for plan in plans if all(one.plan != plan for one in self._sessions)]
 
-    async def _act(self, session: _Session, state: Json) -> None:
-        """Does what the cluster's last answer to a session asks for."""
-        generation, gone = session.plan.generation, session.gone
-        await session.check()
-        if session.accepted >= _QUIET_POLLS:
-            await self.claim()
-        if "place" not in generation:
-            note = self.foreign() or gone
-            if note is not None and bool(note) != bool(state.get("gone")) and not session.plan.outdated and (
-                    time.monotonic() >= session.noted_until if note else not session.plan.problem):
-                await self.live.call(lambda tables: tables.note_gone(note or ""))
-                session.noted_until = time.monotonic() + _NOTE_SECONDS * bool(note)
-            if gone:
-                self._note(f"projection {session.name} stops and needs a rebuild: {gone}; run: "
-                           f"troupe projection rebuild {session.name}")
-        elif gone:
-            await self.live.call(lambda tables: tables.restart(generation))
-            self.wake.set()
-        elif session.caught_up:
-            session.caught_up, session.swaps = False, session.swaps + 1
-            try:
-                await self.live.call(lambda tables: tables.swap(generation, session.swaps <= _PATIENT_SWAPS))
-                self.wake.set()
-            except Exception as error:
-                self.complain(error, "swap")
-                session.suspend(f"the new tables cannot replace the live ones: {_text(error)}")
-
     async def run(self) -> None:
-        plans: list[_Plan] = []
+        plans: list[Json] = []
         try:
-            while True:
+            for looks in itertools.count():
+                is_due = self.wake.is_set() or looks % _QUIET_LOOKS == 0
                 self.wake.clear()
-                if self.cluster is None:
-                    with contextlib.suppress(Error):  # The session says why.
-                        await self.identify(1)
                 try:
-                    state = await self.live.call(self._look)
-                    self._owner = state.get("cluster") or ""
-                    plans = self._plans(state)
-                    for session in self._sessions:
-                        if session.plan in plans:
-                            await self._act(session, state)
+                    plans = await self._look(is_due)
                     self.recover(self)
                 except BadRequest:
                     raise
                 except Exception as error:
-                    if not is_contention(error):
+                    # The sessions go on, and speak for themselves, while no node responds or a lock is not free.
+                    passes = is_contention(error) or isinstance(error, Error) and not isinstance(error, _Declined)
+                    if not passes or not plans:
                         self.complain(error, self)
-                        self._database = "", self._database[1]
-                        known = plans[-1] if plans else _Plan("", {"generation": 1})
-                        plans = [known._replace(problem=_text(error))]
+                    if not passes:
+                        plans = [{**(plans[-1] if plans else _NO_PLAN), "problem": _text(error)}]
                 await self._follow(plans)
-                timer = asyncio.get_running_loop().call_later(_LOOK_SECONDS, self.wake.set)
-                await self.wake.wait()
-                timer.cancel()
+                waiting = asyncio.ensure_future(self.wake.wait())
+                try:
+                    await asyncio.wait([waiting], timeout=_LOOK_SECONDS)
+                finally:
+                    waiting.cancel()
         finally:
             await cancel(*(session.task for session in self._sessions))
             await self.live.close()

@@ -6,22 +6,24 @@ import json
 import logging
 import os
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from typing import Any
 
-from ._consumer import Delivery, consumer_name
+from . import _bookkeeping as bookkeeping
+from ._consumer import Delivery
 from ._database import Connection, is_contention, is_outage
 from ._delete import CHANGED, DELETED
 from ._errors import Refused
 from ._feed import decode_notice, label
-from ._generations import TORN, Definition, Generations, Json, Stale, parts_of
 from ._results import Cursor, Position, Stored
-from ._shadow import CannotShadow, Shadow
+from ._scripts import CheckFailed, Json, run_steps, shadow_file
 
 log = logging.getLogger("troupe")
-_ONE = "name = ? AND shard = ? AND event_offset = ? AND event_index = ?"
-_ALL = "name = ? AND shard >= 0"  # Rows with a negative shard are the markers of `_guarded`.
-_COLUMNS = "(name, shard, event_offset, event_index, event)"
+REPLACED = "the projection's tables were replaced by a rebuild"
+
+
+class Stale(Exception):
+    """The tables are not where a delivery begins. The argument is their position."""
 
 
 class Replaced(Exception):
@@ -39,7 +41,7 @@ def _moved(position: str, delivery: Delivery) -> str:
     at, begin = Cursor(position), Cursor(delivery.from_)
     if any(at[shard] != begin[shard] for shard in delivery.shards):
         raise Stale(position)
-    parts, ends = dict(enumerate(parts_of(position))), dict(enumerate(parts_of(delivery.to)))
+    parts, ends = (dict(enumerate(one.split(".")[1:])) for one in (position, delivery.to))
     parts.update({shard: ends.get(shard, "") for shard in delivery.shards})
     rest = ".".join(parts.get(shard, "") for shard in range(max(parts, default=0) + 1)).rstrip(".")
     return rest and "f2." + rest
@@ -64,110 +66,110 @@ def _parked_event(one: Json) -> Stored[bytes]:
                   more.get("together", ""), more.get("togetherEvents", 0))
 
 
-class Tables(Generations):
-    """An instance writes either the live tables or one shadow. `strict`: a slip is an error, as in the test kit."""
+def _key(parked: Json) -> list[int]:
+    return [parked["shard"], parked["offset"], parked["index"]]
 
-    def __init__(self, definition: Definition, db: Connection, strict: bool = False) -> None:
-        super().__init__(definition, db)
-        self._strict = strict
-        self._shadow: Shadow | None = None
-        self._writer, self._parked = db, "troupe_parked"  # `_open` replaces both with those of the shadow.
-        self._cannot_shadow = ""  # why, even if the function has caught the error
+
+class Tables:
+    """A connection that writes the live tables or those of a rebuild. `writer` has the node's statements for that."""
+
+    def __init__(self, definition: bookkeeping.Definition, db: Connection, strict: bool = False) -> None:
+        self.definition, self.db = definition, db
+        self._given = db
+        self._strict = strict  # A write through another connection is an error, as in a rebuild or the test kit.
+        self._stray = ""  # the text of that error, even if the function has caught it
         self._turns = 0  # After a deadlock, so many more deliveries take the exclusive lock.
 
     def close(self) -> None:
-        if self._writer is not self.db:
-            self._writer.close()
-        self.db.close()
+        for db in {self.db, self._given}:
+            db.close()
 
-    def _open(self, generation: Json) -> None:
-        """Connects to the shadow tables if the generation is a rebuild."""
-        if len(self._existing) < 3:
-            self.read()
-        if "place" in generation and not self._shadow:
-            shadow = self._shadow_at(generation["place"])
-            self._writer, self._shadow, self._parked = shadow.connect(), shadow, shadow.prefix + "troupe_parked"
+    def _open(self, writer: Json) -> Connection:
+        if "file" in writer and self.db is self._given:
+            os.stat(shadow_file(writer["file"]))  # Opening would create it.
+            with contextlib.ExitStack() as stack:
+                other = stack.enter_context(contextlib.closing(self.db.open_file(writer["file"])))
+                run_steps(other, writer["connect"])
+                self.db, _ = other, stack.pop_all()
+        return self.db
 
-    def progress(self, generation: Json) -> tuple[str, int]:
+    def _position(self, sql: str) -> str:
+        if not (found := self.db.column(sql)):
+            raise Replaced(REPLACED)
+        return str(found[0])
+
+    def _count(self, writer: Json) -> int:
+        return int(self.db.column(writer["count"])[0])
+
+    def _parked(self, writer: Json, limit: int = 2**31 - 1) -> list[Json]:
+        return list(map(json.loads, self.db.column(writer["events"], limit)))
+
+    def progress(self, writer: Json) -> tuple[str, int]:
         """The position, and the number of parked events."""
-        self._open(generation)
-        with self._writer.transaction():
-            if not self._writer.sqlite:
-                self._lock(self._writer, generation.get("place", self.name))
-            return self._position(generation), self._count_parked()
-
-    def _count_parked(self) -> int:
-        return int(self._writer.column(f"SELECT count(*) FROM {self._parked} WHERE {_ALL}", self.name)[0])
-
-    def _position(self, generation: Json, last: bool = False) -> str:
-        row = self._row(self._writer, self._shadow.prefix if self._shadow else None, lock=last)
-        if not row or not self._shadow and (
-                row[1] not in (0, generation["version"])
-                or self._stored_state().get("live", {}).get("generation") != generation["generation"]):
-            raise Replaced("the projection's tables were replaced by a rebuild")
-        if row[0] == TORN or not last and self._writer.column(
-                f"SELECT 1 FROM {self._parked} WHERE name = ? AND shard < 0", self.name):
-            raise RuntimeError("the function committed the transaction, which it must not do, so events may be half "
-                               "applied; fix the function and run: "
-                               f"troupe projection rebuild {consumer_name(self.name)}")
-        return row[0]
-
-    @contextlib.contextmanager
-    def _guarded(self) -> Iterator[None]:
-        """Detects a function that ends the transaction: a marker row survives its commit, and not its rollback."""
-        db, marker = self._writer, (self.name, -1, int.from_bytes(os.urandom(6), "big"), 0)
-        db.execute(f"INSERT INTO {self._parked} {_COLUMNS} VALUES (?, ?, ?, ?, '')", *marker)
-        with db.watching(self._found_other_connection):
-            yield
-        db.execute(f"DELETE FROM {self._parked} WHERE {_ONE}", *marker)
-        if db.changed != 1:
-            raise RuntimeError("the function rolled the transaction back, which it must not do")
+        with self._open(writer).transaction():
+            run_steps(self.db, writer["read"])
+            return self._position(writer["position"]), self._count(writer)
 
     def _found_other_connection(self, sql: str) -> None:
         text = (f"the function writes through another connection ({sql:.60}), outside of the projection's transaction, "
                 "so a retry repeats that write. Give `connect` the ORM's Engine, sessionmaker or connection, and use "
                 "the function's second argument")
-        if self._shadow:
-            self._cannot_shadow = text
-        if self._shadow or self._strict:
+        if self._strict:
+            self._stray = text
             raise RuntimeError(text)
         if not self.definition.has_warned:
             self.definition.has_warned = True
-            log.warning("projection %s: %s", self.name, text)
+            log.warning("projection %s: %s", self.definition.name, text)
 
-    def _run(self, handle: Any, events: Sequence[tuple[int, Stored[bytes]]]) -> None:
-        interest, self._cannot_shadow = self.definition.interest, ""
-        for index, event in events:
-            try:
-                if notify := self.definition.notices.get(event.name):
-                    notify(decode_notice(event), handle)
-                    self._writer.end_event()
-                elif event.name not in (DELETED, CHANGED) and interest.wants(event):
-                    self.definition.function(interest.decode(event), handle)
-                    self._writer.end_event()
-            except Exception as error:
-                why = self._cannot_shadow or self._shadow and self._shadow.explain(error)
-                if why:
-                    raise CannotShadow(why) from error
-                raise EventFailed(index, f"{label(event)}: {error!r}") from error
-            if self._cannot_shadow:
-                raise CannotShadow(self._cannot_shadow)
+    def _run(self, writer: Json, handle: Any, events: Sequence[tuple[int, Stored[bytes]]]) -> None:
+        interest, self._stray = self.definition.interest, ""
+        run_steps(self.db, writer["enter"])
+        with self.db.watching(self._found_other_connection):
+            for index, event in events:
+                try:
+                    if notify := self.definition.notices.get(event.name):
+                        notify(decode_notice(event), handle)
+                        self.db.end_event()
+                    elif event.name not in (DELETED, CHANGED) and interest.wants(event):
+                        self.definition.function(interest.decode(event), handle)
+                        self.db.end_event()
+                except Exception as error:
+                    if not self._stray:
+                        raise EventFailed(index, f"{label(event)}: {error!r}") from error
+                    raise CheckFailed("unfit", self._stray) from error
+        if self._stray and "store" in writer:  # The test kit lets a function catch that error.
+            raise CheckFailed("unfit", self._stray)
+        run_steps(self.db, writer["leave"])
 
-    def _drop_parked_of(self, notices: Sequence[Stored[bytes]]) -> None:
+    def fill(self, events: Sequence[Stored[bytes]]) -> None:
+        """For the test kit: makes the tables of this version, and applies events without a position."""
+        definition = self.definition
+        if 0 < bookkeeping.read(self.db, definition.name).version < definition.version and definition.reset:
+            with self.db.transaction():
+                run_steps(self.db, [{"own": "reset"}], definition.own)
+                self.db.execute("DELETE FROM troupe_positions WHERE name = ?", definition.name)
+        bookkeeping.create(self.db, definition)
+        with self.db.transaction() as handle:
+            self._run({"enter": [{"sql": "INSERT INTO troupe_projections VALUES ('', '')"}], "leave": []},
+                      handle, list(enumerate(events)))
+            self.db.execute("DELETE FROM troupe_projections WHERE name = ''")
+            if self.db.changed != 1:
+                raise RuntimeError("the function rolled the transaction back, which it must not do")
+
+    def _drop_parked_of(self, writer: Json, notices: Sequence[Stored[bytes]]) -> None:
         """Drops the parked events that were deleted or changed, because they hold their old payloads."""
         ends = {(one.type, one.id): one.position.offset for one in notices if one.name == DELETED}
         changed = {(one.type, one.id, seq) for one in notices for seq in json.loads(one.data).get("seqs", ())}
-        for one in map(json.loads, self._writer.column(f"SELECT event FROM {self._parked} WHERE {_ALL}", self.name)):
+        for one in self._parked(writer):
             if one["event"] not in (DELETED, CHANGED) and (one["offset"] <= ends.get((one["type"], one["id"]), 0) or
                                                            (one["type"], one["id"], one["seq"]) in changed):
-                self._writer.execute(f"DELETE FROM {self._parked} WHERE {_ONE}", self.name, one["shard"],
-                                     one["offset"], one["index"])
+                self.db.execute(writer["unpark"], *_key(one))
 
-    def apply(self, generation: Json, delivery: Delivery) -> int:
+    def apply(self, writer: Json, delivery: Delivery) -> int:
         """Applies a delivery, and returns the number of parked events."""
         for tries in range(1, 6):
             try:
-                return self._apply(generation, delivery)
+                return self._apply(writer, delivery)
             except Exception as error:
                 if not is_contention(error) or tries == 5:
                     raise
@@ -175,53 +177,34 @@ class Tables(Generations):
                 time.sleep(tries / 100)
         raise AssertionError
 
-    def _apply(self, generation: Json, delivery: Delivery) -> int:
-        self._open(generation)
-        db = self._writer
-        parks, self._turns = {index for index, _, _ in delivery.park}, max(0, self._turns - 1)
+    def _apply(self, writer: Json, delivery: Delivery) -> int:
+        db, parks, self._turns = self._open(writer), {one[0] for one in delivery.park}, max(0, self._turns - 1)
         with db.transaction() as handle:
-            self._lock(db, generation.get("place", self.name), self.definition.parallel and not self._turns)
-            position = self._position(generation)
-            _moved(position, delivery)
+            run_steps(db, writer["share" if self.definition.parallel and not self._turns else "lock"])
+            _moved(self._position(writer["position"]), delivery)
             if events := [one for one in enumerate(delivery.events) if one[0] not in parks]:
-                if self._shadow:
-                    self._shadow.enter()
-                with self._guarded():
-                    self._run(handle, events)
-                if self._shadow:
-                    self._shadow.leave()
-            if not position:  # Another program may have emptied the tables.
-                db.execute(f"DELETE FROM {self._parked} WHERE name = ?", self.name)
+                self._run(writer, handle, events)
+            if not (position := self._position(writer["lastPosition"])):  # Another program may have emptied the tables.
+                db.execute(writer["unparkAll"])
             for index, error, attempts in delivery.park:
                 event = delivery.events[index]
-                db.execute(f"INSERT INTO {self._parked} {_COLUMNS} VALUES (?, ?, ?, ?, ?) ON CONFLICT DO NOTHING",
-                           self.name, *event.position, event.index, _parked_text(event, error, attempts))
+                db.execute(writer["park"], *event.position, event.index, _parked_text(event, error, attempts))
             if notices := [event for event in delivery.events if event.name in (DELETED, CHANGED)]:
-                self._drop_parked_of(notices)
-            position = _moved(self._position(generation, last=True), delivery)
-            if self._shadow:
-                db.execute(f"UPDATE {self._shadow.prefix}troupe_positions SET position = ? WHERE name = ?",
-                           position, self.name)
-            else:
-                self._store_position(position, generation["version"])
-            return self._count_parked()
+                self._drop_parked_of(writer, notices)
+            db.execute(writer["store"], _moved(position, delivery))
+            return self._count(writer)
 
     def blames_event(self, error: EventFailed) -> bool:
         """Returns False if the database has failed, in which case the event must not be parked."""
-        return not is_contention(error) and not is_outage(error) and self.is_alive()
-
-    def is_alive(self) -> bool:
-        return self._writer.is_alive()
+        return not is_contention(error) and not is_outage(error) and self.db.is_alive()
 
     # ---- parked events
 
-    def parked(self, limit: int) -> Json:
+    def parked(self, writer: Json, limit: int) -> Json:
         with self.db.transaction():
-            rows = self.db.column(f"SELECT event FROM troupe_parked WHERE {_ALL} ORDER BY shard, "
-                                  "event_offset, event_index LIMIT ?", self.name, limit)
-            count = self._count_parked()
+            events, count = self._parked(writer, limit), self._count(writer)
         shown, budget = [], 200_000  # An answer must fit one message.
-        for one in map(json.loads, rows):
+        for one in events:
             del one["envelope"]
             with contextlib.suppress(ValueError):
                 one["payload"] = json.loads(one["payload"]) if len(one["payload"]) < 20_000 else None
@@ -230,39 +213,31 @@ class Tables(Generations):
             shown.append(one)
         return {"count": count, "parked": shown}
 
-    def _chosen(self, which: Sequence[int] | None) -> list[tuple[Any, ...]]:
-        keys = self.db.execute("SELECT name, shard, event_offset, event_index FROM troupe_parked WHERE "
-                               + (_ONE if which else _ALL) + " ORDER BY 2, 3, 4", self.name, *which or ())
-        if which and not keys:
-            raise Refused(f"{self.name} has no parked event at {which[0]}:{which[1]} with the index {which[2]}")
-        return keys
+    def _chosen(self, writer: Json, which: list[int] | None) -> list[list[int]]:
+        if which and not self.db.execute(writer["event"], *which):
+            raise Refused("{} has no parked event at {}:{} with the index {}".format(self.definition.name, *which))
+        return [which] if which else list(map(list, self.db.execute(writer["keys"])))
 
-    def drop(self, which: Sequence[int] | None) -> Json:
+    def drop(self, writer: Json, which: list[int] | None) -> Json:
         with self.db.transaction():
-            self._lock(self.db, self.name)
-            keys = self._chosen(which)
-            for key in keys:
-                self.db.execute("DELETE FROM troupe_parked WHERE " + _ONE, *key)
+            run_steps(self.db, writer["lock"])
+            for key in (keys := self._chosen(writer, which)):
+                self.db.execute(writer["unpark"], *key)
         return {"dropped": len(keys)}
 
-    def redrive(self, which: Sequence[int] | None) -> Json:
-        live, counts = self.read()[0]["live"], {"applied": 0, "failed": 0}
-        if not self.definition.writes(live):
-            raise Refused(f"the tables of {self.name} are at version {live['version']}, and this worker has "
-                          f"{self.definition.version}")
+    def redrive(self, writer: Json, which: list[int] | None) -> Json:
+        counts = {"applied": 0, "failed": 0}
         with self.db.transaction():
-            keys = self._chosen(which)
+            keys = self._chosen(writer, which)
         for key in keys:
             try:
                 with self.db.transaction() as handle:
-                    self._lock(self.db, self.name)
-                    at = Cursor(self._position(live))
-                    for text in self.db.column("SELECT event FROM troupe_parked WHERE " + _ONE, *key):
-                        self.db.execute("DELETE FROM troupe_parked WHERE " + _ONE, *key)
-                        one = json.loads(text)
-                        if key[2] <= at[key[1]]:  # Otherwise the feed brings it again.
-                            with self._guarded():
-                                self._run(handle, [(0, _parked_event(one))])
+                    run_steps(self.db, writer["lock"])
+                    at = Cursor(self._position(writer["position"]))
+                    for one in map(json.loads, self.db.column(writer["event"], *key)):
+                        self.db.execute(writer["unpark"], *key)
+                        if key[1] <= at[key[0]]:  # Otherwise the feed brings it again.
+                            self._run(writer, handle, [(0, _parked_event(one))])
                         counts["applied"] += 1
             except EventFailed as error:
                 if not self.blames_event(error):
@@ -270,5 +245,5 @@ class Tables(Generations):
                 counts["failed"] += 1
                 one.update(error=str(error), attempts=one["attempts"] + 1)
                 with self.db.transaction():
-                    self.db.execute("UPDATE troupe_parked SET event = ? WHERE " + _ONE, json.dumps(one), *key)
+                    self.db.execute(writer["repark"], json.dumps(one), *key)
         return counts

@@ -2,7 +2,7 @@
 import { type Start, writeStart } from "./consumer.js";
 import type { Database, Sql } from "./database.js";
 import { type Changed, DELETED, type Envelope, type RawEvent, isNotice } from "./events.js";
-import { type Claim, hashOf } from "./layout.js";
+import { type Claim, hashOf } from "./bookkeeping.js";
 import { INT32_MAX, checkName, whole } from "./options.js";
 import { Writer } from "./protobuf.js";
 import { checkOptions } from "./slips.js";
@@ -55,6 +55,7 @@ export interface ProjectionOptions {
 }
 
 const OPTIONS = ["create", "drop", "tables", "version", "onError", "start", "parallel", "tag", "causeWaitMs", "forget", "changed"];
+const DROP = /\b(DROP\s+(?:TABLE|VIEW|INDEX|TRIGGER|TYPE|SEQUENCE|FUNCTION)\s+)(?!\s|IF\b|CONCURRENTLY\b)/gi;
 const CREATED = /\bCREATE\s+(?:\w+\s+)?TABLE\s+(?:IF\s+NOT\s+EXISTS\s+)?(?:\S+?\.)?["`[]?(\w+)/gi;
 
 /** @internal The module that has called this function's caller, unless a bundler may have named it. */
@@ -80,6 +81,11 @@ export class Projection extends Subscriber<ProjectionTools> {
     const shape = hashOf([create, ...tables].join(" ").trim().replace(/\s+/g, " "));
     const lower = [...new Set(names.map((name) => name.toLowerCase()))].sort();
     return { version, types: this.filter.sort(), tag, source: this.source, tables: lower, shape };
+  }
+
+  /** @internal A table that is new in this version is not there to be dropped. */
+  get own() {
+    return { setup: this.options.create, reset: this.options.drop?.replace(DROP, "$1IF EXISTS ") };
   }
 
   /** @internal */

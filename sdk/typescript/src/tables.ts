@@ -1,18 +1,21 @@
 // Applies events to one generation of a projection's tables in transactions, and manages parked (failed) events.
+import { statSync } from "node:fs";
+import type { Bookkeeping } from "./bookkeeping.js";
 import type { Delivery } from "./consumer.js";
 import { type Database, Statements, isContention, withSql } from "./database.js";
 import { type Changed, DELETED, type RawEvent, isNotice, showEvent } from "./events.js";
-import type { Generations } from "./generations.js";
-import { type Generation, TORN } from "./layout.js";
-import { causesOf, textOf } from "./log.js";
+import { causesOf } from "./log.js";
 import { type Metadata, NO_METADATA } from "./metadata.js";
 import { offsetsOf } from "./position.js";
-import { CannotShadow, type Shadow } from "./shadow.js";
+import type { Projection } from "./projection.js";
+import { type Step, openShadow, runSteps } from "./scripts.js";
 import { pause } from "./wait.js";
 
-const ONE = "name = ? AND shard = ? AND event_offset = ? AND event_index = ?";
-const ALL = "name = ? AND shard >= 0";
-const PARK = "troupe_parked (name, shard, event_offset, event_index, event) VALUES (?, ?, ?, ?, ?)";
+/** @internal The node's statements for writing one generation. */
+export type TableWriter = { file?: string; connect?: Step[] } & Record<"lock" | "share" | "enter" | "leave", Step[]> &
+  Record<"position" | "lastPosition" | "store" | "count" | "keys" | "events" | "event", string> &
+  Record<"park" | "repark" | "unpark" | "unparkAll", string>;
+
 /** After a deadlock, so many deliveries take turns with those of other workers. */
 const TURNS = 100;
 /** For the parked events of one answer, which must fit a message. */
@@ -70,89 +73,99 @@ function moved(position: string, { shards, from, to }: Delivery): string {
   return rest && `f2.${rest}`;
 }
 
+async function handle(db: Statements, projection: Projection, events: Iterable<[number, RawEvent]>): Promise<void> {
+  for (const [index, event] of events) {
+    try {
+      await withSql(db.transaction, (sql, client) => projection.handle(event, { sql, client }));
+    } catch (error) {
+      throw new EventFailed(index, event, error);
+    }
+  }
+}
+
+async function positionOf(db: Statements, sql: string): Promise<string> {
+  const position = (await db.column(sql)).at(0);
+  if (position === undefined) throw new Replaced(REPLACED);
+  return position;
+}
+
+/** @internal For the test kit: makes the tables of this version, and applies events without a position. */
+export async function fill(bookkeeping: Bookkeeping, events: RawEvent[]): Promise<boolean> {
+  const { name, claim, own } = bookkeeping.projection;
+  const { position, version, state } = await bookkeeping.read();
+  if (position || state.next) return false;
+  if (position === "" && version < claim.version && own.reset) {
+    const forget = "DELETE FROM troupe_positions WHERE name = ?";
+    await bookkeeping.run("write", (db) => db.script(own.reset).then(() => db.rows(forget, name)));
+  }
+  await bookkeeping.create();
+  await bookkeeping.run("write", (db) => handle(db, bookkeeping.projection, events.entries()));
+  return true;
+}
+
 /** @internal */
 export class Tables {
-  readonly #name: string;
-  readonly #shadow: Shadow | undefined;
-  readonly #parked: string;
-  #writer: Database | undefined;
+  #file: Promise<Database> | undefined;
   #turns = 0;
 
   constructor(
-    private readonly generations: Generations,
-    private readonly generation: Generation,
-  ) {
-    this.#name = generations.name;
-    this.#shadow = generation.place ? generations.shadowAt(generation.place) : undefined;
-    this.#parked = `${this.#shadow?.prefix ?? ""}troupe_parked`;
-  }
+    private readonly bookkeeping: Bookkeeping,
+    private readonly sql: TableWriter,
+  ) {}
 
   /** Closes the file of a rebuild, after the transaction that may be running. */
   async close(): Promise<void> {
-    const writer = this.#writer;
-    if (!writer || writer === this.generations.layout.database) return;
-    await writer.transaction("read", () => Promise.resolve()).finally(() => writer.file?.close());
+    const other = await this.#file;
+    await other?.transaction("read", () => Promise.resolve()).finally(() => other.file?.close());
+  }
+
+  /** It runs in the turn of the live database, which it attaches. */
+  #open(path: string): Promise<Database> {
+    return (this.#file ??= this.bookkeeping
+      .run("read", async () => {
+        statSync(path); // Opening would create it.
+        const other = openShadow(this.bookkeeping.database, path);
+        await runSteps(other.file.direct, this.sql.connect).catch((error: unknown) => {
+          other.file.close();
+          throw error;
+        });
+        return other;
+      })
+      .catch((error: unknown) => {
+        this.#file = undefined;
+        throw error;
+      }));
   }
 
   async #write<T>(body: (db: Statements) => Promise<T>, isShared = false): Promise<T> {
-    const { layout } = this.generations;
-    this.#writer ??= (await this.#shadow?.connect()) ?? layout.database;
-    return this.#writer.transaction("write", async (transaction) => {
-      const db = new Statements(transaction);
-      await layout.lock(db, this.generation.place, isShared);
-      return body(db);
+    const { file, share, lock } = this.sql;
+    return (file ? await this.#open(file) : this.bookkeeping.database).transaction("write", async (transaction) => {
+      await runSteps(transaction, isShared ? share : lock);
+      return body(new Statements(transaction));
     });
   }
 
   async #count(db: Statements): Promise<number> {
-    return Number((await db.column(`SELECT count(*) FROM ${this.#parked} WHERE ${ALL}`, this.#name))[0]);
+    return Number((await db.column(this.sql.count))[0]);
   }
 
-  async #position(db: Statements, isLast = false): Promise<string> {
-    const { layout } = this.generations;
-    const { generation, version } = this.generation;
-    const row = await layout.row(db, this.#shadow?.prefix, isLast);
-    const isLive = async (stored: number) =>
-      [0, version].includes(stored) && (await layout.storedState(db))?.live.generation === generation;
-    if (!row || !(this.#shadow ?? (await isLive(row.version)))) throw new Replaced(REPLACED);
-    const markers = `SELECT 1 FROM ${this.#parked} WHERE name = ? AND shard < 0`;
-    if (row.position === TORN || (!isLast && (await db.has(markers, this.#name)))) {
-      const advice = `fix the function and run: troupe projection rebuild ${this.#name}`;
-      throw new Error(
-        `the function committed the transaction, which it must not do, so events may be half applied; ${advice}`,
-      );
-    }
-    return row.position;
+  /** The position, and the number of parked events. */
+  progress(): Promise<[string, number]> {
+    return this.#write(async (db) => [await positionOf(db, this.sql.position), await this.#count(db)]);
   }
 
-  progress(): Promise<{ position: string; parked: number }> {
-    return this.#write(async (db) => ({ position: await this.#position(db), parked: await this.#count(db) }));
-  }
-
-  /** Runs the handlers. A marker row detects one that ends the transaction: it survives a commit, not a rollback. */
   async #run(db: Statements, events: [number, RawEvent][]): Promise<void> {
     if (events.length === 0) return;
-    const marker = [this.#name, -1, Math.floor(Math.random() * 2 ** 48), 0];
-    await this.#shadow?.enter?.(db);
-    await db.rows(`INSERT INTO ${this.#shadow?.prefix ?? ""}${PARK}`, ...marker, "");
-    for (const [index, event] of events) {
-      try {
-        await withSql(db.transaction, (sql, client) => this.generations.projection.handle(event, { sql, client }));
-      } catch (error) {
-        const why = this.#shadow?.explain(`${textOf(error)} ${textOf((error as Error | undefined)?.cause)}`);
-        throw why ? new CannotShadow(why) : new EventFailed(index, event, error);
-      }
-    }
-    if (!(await db.has(`DELETE FROM ${this.#parked} WHERE ${ONE} RETURNING name`, ...marker)))
-      throw new Error("the function rolled the transaction back, which it must not do");
-    await this.#shadow?.leave?.(db);
+    await runSteps(db.transaction, this.sql.enter);
+    await handle(db, this.bookkeeping.projection, events);
+    await runSteps(db.transaction, this.sql.leave);
   }
 
   /** Applies a delivery, and returns the number of parked events. */
   async apply(delivery: Delivery): Promise<number> {
     for (let tries = 1; ; tries++) {
       try {
-        const isShared = this.generations.projection.options.parallel && --this.#turns < 0;
+        const isShared = this.bookkeeping.projection.options.parallel && --this.#turns < 0;
         return await this.#write((db) => this.#apply(db, delivery), isShared);
       } catch (error) {
         if (!isContention(error) || tries === 5) throw error;
@@ -163,24 +176,19 @@ export class Tables {
   }
 
   async #apply(db: Statements, delivery: Delivery): Promise<number> {
-    const prefix = this.#shadow?.prefix ?? "";
-    const before = await this.#position(db);
-    moved(before, delivery);
+    moved(await positionOf(db, this.sql.position), delivery);
     const parks = new Set(delivery.park.map(({ event }) => event));
     const events = [...delivery.events.entries()].filter(([index]) => !parks.has(index));
     await this.#run(db, events);
-    // Another program may have emptied the tables.
-    if (!before) await db.rows(`DELETE FROM ${this.#parked} WHERE name = ?`, this.#name);
+    const position = await positionOf(db, this.sql.lastPosition);
+    if (!position) await db.rows(this.sql.unparkAll); // Another program may have emptied the tables.
     for (const { event, error, attempts } of delivery.park) {
       const { shard, offset, index } = delivery.events[event].envelope;
       const text = parkedText(delivery.events[event], error, attempts);
-      await db.rows(`INSERT INTO ${prefix}${PARK} ON CONFLICT DO NOTHING`, this.#name, shard, offset, index, text);
+      await db.rows(this.sql.park, shard, offset, index, text);
     }
     await this.#dropParkedOf(db, delivery.events.filter(({ envelope }) => isNotice(envelope)));
-    const position = moved(await this.#position(db, true), delivery);
-    if (this.#shadow)
-      await db.rows(`UPDATE ${prefix}troupe_positions SET position = ? WHERE name = ?`, position, this.#name);
-    else await this.generations.layout.storePosition(db, position, this.generation.version);
+    await db.rows(this.sql.store, moved(position, delivery));
     return this.#count(db);
   }
 
@@ -192,20 +200,19 @@ export class Tables {
       if (name === DELETED) ends.set(`${type}/${id}`, offset);
       else for (const seq of (JSON.parse(payload) as Changed).seqs) changed.add(`${seq} ${type}/${id}`);
     }
-    for (const text of await db.column(`SELECT event FROM ${this.#parked} WHERE ${ALL}`, this.#name)) {
+    for (const text of await db.column(this.sql.events, 2 ** 31 - 1)) {
       const { envelope } = parkedEvent(JSON.parse(text) as Parked);
       const { type, id, seq, shard, offset, index } = envelope;
       if (!isNotice(envelope) && (offset <= (ends.get(`${type}/${id}`) ?? 0) || changed.has(`${seq} ${type}/${id}`)))
-        await db.rows(`DELETE FROM ${this.#parked} WHERE ${ONE}`, this.#name, shard, offset, index);
+        await db.rows(this.sql.unpark, shard, offset, index);
     }
   }
 
   parked(limit: number): Promise<{ count: number; parked: object[] }> {
-    return this.generations.layout.run("read", async (db) => {
-      const sql = `SELECT event FROM troupe_parked WHERE ${ALL} ORDER BY shard, event_offset, event_index LIMIT ?`;
+    return this.bookkeeping.run("read", async (db) => {
       const parked = [];
       let budget = ANSWER_BYTES;
-      for (const text of await db.column(sql, this.#name, limit)) {
+      for (const text of await db.column(this.sql.events, limit)) {
         const one = JSON.parse(text) as Parked;
         const payload: unknown = one.payload.length < ANSWER_BYTES / 10 ? JSON.parse(one.payload) : null;
         const shown = { ...one, payload, envelope: undefined };
@@ -218,17 +225,16 @@ export class Tables {
 
   /** The keys of all parked events, or of the one at that shard, offset and index. */
   async #chosen(db: Statements, which?: number[]): Promise<unknown[][]> {
-    const sql = `SELECT shard, event_offset, event_index FROM troupe_parked WHERE ${which ? ONE : ALL}`;
-    const keys = await db.rows(`${sql} ORDER BY 1, 2, 3`, this.#name, ...(which ?? []));
-    if (which && keys.length === 0)
-      throw new Error(`${this.#name} has no parked event at ${which[0]}:${which[1]} with the index ${which[2]}`);
-    return keys.map((key) => [this.#name, ...key.map(Number)]);
+    if (!which) return (await db.rows(this.sql.keys)).map((key) => key.map(Number));
+    if (await db.has(this.sql.event, ...which)) return [which];
+    const { name } = this.bookkeeping.projection;
+    throw new Error(`${name} has no parked event at ${which[0]}:${which[1]} with the index ${which[2]}`);
   }
 
   drop(which?: number[]): Promise<{ dropped: number }> {
     return this.#write(async (db) => {
       const keys = await this.#chosen(db, which);
-      for (const key of keys) await db.rows(`DELETE FROM troupe_parked WHERE ${ONE}`, ...key);
+      for (const key of keys) await db.rows(this.sql.unpark, ...key);
       return { dropped: keys.length };
     });
   }
@@ -239,8 +245,9 @@ export class Tables {
       let one: Parked | undefined;
       try {
         await this.#write(async (db) => {
-          const at = offsetsOf(await this.#position(db));
-          const text = (await db.column(`DELETE FROM troupe_parked WHERE ${ONE} RETURNING event`, ...key)).at(0);
+          const at = offsetsOf(await positionOf(db, this.sql.position));
+          const text = (await db.column(this.sql.event, ...key)).at(0);
+          await db.rows(this.sql.unpark, ...key);
           one = text === undefined ? undefined : (JSON.parse(text) as Parked);
           // Beyond the position, the feed brings it again.
           if (one && one.offset <= (at.get(one.shard) ?? 0)) await this.#run(db, [[0, parkedEvent(one)]]);
@@ -249,7 +256,7 @@ export class Tables {
       } catch (error) {
         if (!one || !(error instanceof EventFailed)) throw error;
         const text = JSON.stringify({ ...one, error: error.message, attempts: one.attempts + 1 });
-        await this.#write((db) => db.rows(`UPDATE troupe_parked SET event = ? WHERE ${ONE}`, text, ...key));
+        await this.#write((db) => db.rows(this.sql.repark, text, ...key));
         counts.failed++;
       }
     }

@@ -1,26 +1,25 @@
 // `View`, a projection bound to one database. It reads the tables, waits for a position and requests rebuilds.
+import { Bookkeeping } from "./bookkeeping.js";
 import type { CallOptions } from "./calls.js";
 import type { Client } from "./client.js";
 import type { Member } from "./consumer.js";
 import { type Database, type Row, withSql } from "./database.js";
 import { Gone, Timeout } from "./errors.js";
 import type { RawEvent } from "./events.js";
-import { Generations } from "./generations.js";
 import { whyGone, whyStopped } from "./history.js";
-import { TORN } from "./layout.js";
-import { standardError, textOf } from "./log.js";
+import { textOf } from "./log.js";
 import { timeoutOf } from "./options.js";
 import { type Position, offsetsOf, printPosition } from "./position.js";
 import type { Projection } from "./projection.js";
 import { Runner } from "./projection-runner.js";
 import { checkOptions } from "./slips.js";
-import { Tables } from "./tables.js";
+import { fill } from "./tables.js";
 import { pause } from "./wait.js";
 
 /** A projection bound to one database. Create one with `projection.into(database)`. */
 export class View {
   readonly name: string;
-  readonly #generations: Generations;
+  readonly #bookkeeping: Bookkeeping;
 
   /** @internal */
   constructor(
@@ -30,7 +29,7 @@ export class View {
     readonly database: Database,
   ) {
     this.name = projection.name;
-    this.#generations = new Generations(projection, database, standardError);
+    this.#bookkeeping = new Bookkeeping(projection, database);
   }
 
   /** Runs a read query: await view.sql`SELECT * FROM orders`. Do not call it from the projection's handlers. */
@@ -53,7 +52,6 @@ export class View {
       const isLate = performance.now() > deadline;
       const why = await this.#lacks(wanted, isLate || tries % 20 === 19).catch((error: unknown) => {
         if (error instanceof Gone) throw error;
-        this.#generations.layout.forget();
         return textOf(error);
       });
       if (!why) return;
@@ -66,18 +64,19 @@ export class View {
   }
 
   async #whyStopped(position: Position): Promise<string> {
-    const { state } = await this.#generations.read();
-    return whyStopped(this.name, await this.#generations.layout.identity(state), printPosition([position]));
+    const { state } = await this.#bookkeeping.read();
+    return whyStopped(this.name, await this.#bookkeeping.identity(state.id), printPosition([position]));
   }
 
   /** What the tables lack. The cluster is asked about their history if they lack nothing, or are slow. */
   async #lacks(wanted: [number, number][], isSlow: boolean): Promise<string> {
-    const { state, position } = await this.#generations.read();
-    const { live, next } = state;
+    const { state, position, version: live, asked } = await this.#bookkeeping.read();
+    const { next } = state;
     const { version } = this.projection.claim;
-    if (position === undefined || position === TORN) return position ?? "no worker has created its tables yet";
-    if (live.version < version) return `its tables are at version ${live.version}, and this program has ${version}`;
-    if (next?.awaited && next.version <= version) return "it is being rebuilt";
+    if (position === undefined || position.startsWith("torn:"))
+      return position ?? "no worker has created its tables yet";
+    if (live < version) return `its tables are at version ${live}, and this program has ${version}`;
+    if ((next?.awaited && next.version <= version) || (live <= asked && asked <= version)) return "it is being rebuilt";
     const saved = offsetsOf(position);
     const lacking = wanted.find(([shard, offset]) => (saved.get(shard) ?? 0) < offset);
     let gone = state.gone?.position === position ? state.gone.why : "";
@@ -93,20 +92,16 @@ export class View {
 
   /** Asks the workers to fill new tables, which then replace the live tables. `reached` waits until they have. */
   async rebuild(): Promise<void> {
-    await this.#generations.rebuild(false);
+    await this.#bookkeeping.askForRebuild();
   }
 
   /** @internal For the test kit: makes the tables and applies events. False: a worker has written them. */
-  async fill(events: RawEvent[]): Promise<boolean> {
-    const { live, next } = await this.#generations.prepare(false);
-    if (next || (await this.#generations.read()).position) return false;
-    await new Tables(this.#generations, live).apply({ ticket: 0, events, shards: [], from: "", to: "", park: [] });
-    return true;
+  fill(events: RawEvent[]): Promise<boolean> {
+    return fill(this.#bookkeeping, events);
   }
 
   /** @internal */
   run(client: Client, member: Member, signal: AbortSignal): Promise<void> {
-    this.#generations.log = member.log;
-    return new Runner(this.#generations, client, member).run(signal);
+    return new Runner(this.#bookkeeping, client, member, signal).run();
   }
 }
