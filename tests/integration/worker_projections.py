@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Projections of Python and TypeScript programs in one SQLite database, with this package and the last release's."""
+"""Projections of Python and TypeScript programs in one SQLite file, with this package and those of 0.6.0 and 0.14.0."""
 import contextlib
 import os
 import sqlite3
@@ -51,13 +51,14 @@ def setUpModule() -> None:
 class Packages(unittest.TestCase):
     def setUp(self) -> None:
         self.home = Path(self.enterContext(tempfile.TemporaryDirectory(prefix="troupe-test-")))
-        with tarfile.open(ROOT + "/tests/compat/6412d1f6/packages.tar.gz") as tar:
-            tar.extractall(self.home / "old")
+        for package, commit in ("old", "6412d1f6"), ("thick", "199b906e"):
+            with tarfile.open(f"{ROOT}/tests/compat/{commit}/packages.tar.gz") as tar:
+                tar.extractall(self.home / package)
         (self.home / "new").mkdir()
         (self.home / "new/python").symlink_to(ROOT + "/sdk/python")
         for name in ("node_modules", "package.json"):
             (self.home / "new" / name).symlink_to(f"{ROOT}/build/typescript/{name}")
-        for package in ("old", "new"):
+        for package in ("old", "thick", "new"):
             for language, text in PROGRAMS.items():
                 (self.home / package / f"rows.{language}").write_text(text)
         self.node = self.enterContext(Node(args=["--shards", "4", "--workers", "1"]))
@@ -128,6 +129,19 @@ class Packages(unittest.TestCase):
 
     def test_an_old_typescript_worker_does_too(self) -> None:
         self.upgrade("js", "its tables are of version 2")
+
+    def test_a_package_with_its_own_rebuilds_shares_the_tables_and_the_rebuilds(self) -> None:
+        at = self.open("a", "last")
+        for language, first, second in ("py", "thick", "new"), ("js", "new", "thick"):
+            for package in first, second:
+                self.start(package, language, language, "one", "1")
+            status = "projection", "status", language, "--json"
+            until(self, lambda: '"instances":2' in run_troupe(*status, url=self.node.url).out)
+            self.has(at, second, language, language, "one")
+            self.assertEqual(self.start(first, language, language, "dies", "2").wait(60), -9)
+            self.start(second, language, language, "two", "2")
+            self.logged(f"{language}: generation 2, of version 2, is live")
+            self.has(at, first, language, language, version="2")
 
     def test_typescript_asks_for_a_rebuild_when_the_nodes_data_was_removed(self) -> None:
         worker = self.start("new", "js", "rows", "one", "1")

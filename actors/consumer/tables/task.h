@@ -12,10 +12,10 @@
 #ifndef ACTORS_CONSUMER_TABLES_TASK_H
 #define ACTORS_CONSUMER_TABLES_TASK_H
 
-#include <jansson.h>
 #include <stdbool.h>
 #include <string.h>
 
+#include "proto/json_load.h"
 #include "runtime/base/arena.h"
 
 enum ac_task_end {

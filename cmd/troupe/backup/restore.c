@@ -181,10 +181,10 @@ static void restore_print(
 				restoring->recovered.runs.held);
 		}
 		if (restoring->recovered.paused_inlets > 0) {
-			pr_buffer_str(
-				&line, "\nThe inlets from Kafka are paused, because their topics "
-				       "may have the erased values. Resume them, and erase again "
-				       "once they have caught up; see `troupe inlet list`.");
+			pr_buffer_str(&line,
+				"\nThe inlets from Kafka are paused, because their topics "
+				"may have the erased values. Resume them, and erase again "
+				"once they have caught up; see `troupe inlet list`.");
 		}
 		if (restoring->held.count > 0) {
 			pr_buffer_printf(&line,

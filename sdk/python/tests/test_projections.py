@@ -15,9 +15,10 @@ import troupe
 from cli import run_troupe
 from node import Node
 from projected import SEEN, Projected, ProjectedToPostgres, postgres
+from safe import wire
 from tally import Added, Tally
 from test_worker import OldTally
-from troupe import Command, Stored, Worker, projection
+from troupe import Command, Stored, Worker, _database, _scripts, projection
 
 
 def of(version: int, *numbers: int) -> list[tuple[int, int]]:
@@ -184,6 +185,42 @@ class WithSqlite(Projected):
         await new.reached(at, 60)
         self.assertEqual([self.rows(), self.sql("SELECT n FROM parts"), self.sql("SELECT n FROM stars")],
                          [of(2, 1), [1], [1]])
+
+    async def test_a_swap_that_fails_changes_nothing_and_is_tried_again(self) -> None:
+        async with await self.work(old := self.seen()):
+            await old.reached(at := await self.add(1), 60)
+        await self.work(new := self.seen(2, reset=["DROP TABLE seen", "DELETE FROM missing"]))
+        self.assertIn("missing", await self.logged("cannot replace the live ones"))
+        self.assertEqual(self.rows(), of(1, 1))
+        self.sql("CREATE TABLE missing (n INTEGER)")
+        await new.reached(at, 60)
+        self.assertEqual(self.rows(), of(2, 1))
+
+    async def test_a_swap_waits_while_the_live_tables_are_ahead(self) -> None:
+        def look(version: int, **more: Any) -> Any:
+            own = self.seen(version)._definition
+            request = {"task": "look", "seed": "s", "timeMs": 1, "results": [], **more,
+                       "dialect": "sqlite" if db.sqlite else "postgresql",
+                       "projection": {"name": self.name, "consumer": self.name, "claim": own.claim, "tables": [],
+                                      "hasReset": True, "words": ["a", "b", "c"]}}
+            while "script" in (done := node.send_batch([wire._call(8, "", "", "tables", request)])[0].payload):
+                request["replayer"] = done["replayer"]
+                try:
+                    request["results"].append({"rows": _scripts.run_script(db, done["script"], own.own)})
+                except _scripts.CheckFailed as error:
+                    request["results"].append({"error": str(error), "check": error.kind})
+            return done["plans"][0]
+
+        db = self.stack.enter_context(contextlib.closing(_database.open_connection(self.connect)))
+        node = self.stack.enter_context(wire.RetryingClient(self.node.url))
+        look(1)
+        self.sql("UPDATE troupe_positions SET position = 'f2.a-ffffff..10'")
+        plan = look(2)
+        for position in "", "f2.b", "f2.9.1.10", "f2.a..f-ffffff", "f2.10-000001..10.1":
+            with contextlib.closing(db.open_file(plan["writer"]["file"]) if db.sqlite else
+                                    _database.open_connection(self.connect)) as shadow, shadow.transaction():
+                shadow.execute(plan["writer"]["store"], position)
+            self.assertEqual(look(2, next={**plan, "caughtUp": True})["rebuilding"], not position.endswith(".1"))
 
     async def test_a_table_that_is_not_named_is_never_written_twice(self) -> None:
         self.sql(SEEN, "CREATE TABLE other (n INTEGER)")

@@ -118,8 +118,8 @@ def create(db: Connection, definition: Definition) -> None:
         if row[0] is None:
             values = f"{version}, ''" if len(row) > 2 else "'f1.0-000000'" if version > 1 else "''"
             db.execute(f"INSERT INTO troupe_positions VALUES (?, {values})", name)
-            db.execute(_SAVE, name, json.dumps({"id": os.urandom(8).hex(), "createdMs": int(time.time() * 1000),
-                                                "last": 1, "live": {**definition.claim, "generation": 1}, "next": None}))
+            state = {"id": os.urandom(8).hex(), "createdMs": int(time.time() * 1000), "last": 1, "next": None}
+            db.execute(_SAVE, name, json.dumps({**state, "live": {**definition.claim, "generation": 1}}))
             for sql in definition.setup:
                 db.execute(sql)
 

@@ -45,7 +45,8 @@ class _Thread:
 
     def _run(self, work: Callable[[Tables], T]) -> T:
         if not self._tables:
-            self._tables = Tables(self._projection._definition, open_connection(self._projection._connect), self._strict)
+            db = open_connection(self._projection._connect)
+            self._tables = Tables(self._projection._definition, db, self._strict)
         try:
             return work(self._tables)
         except Exception as error:

@@ -31,7 +31,8 @@ def run_steps(db: Connection, steps: Sequence[Json], own: Mapping[str, Sequence[
     found = []
     for step in steps:
         try:
-            for sql in own[step["own"]] if "own" in step else db.column(step["sql"]) if "each" in step else [step["sql"]]:
+            statements = own[step["own"]] if "own" in step else [step["sql"]]
+            for sql in db.column(step["sql"]) if "each" in step else statements:
                 rows = db.execute(sql)
                 if rows and "check" in step:
                     raise CheckFailed(step["check"], rows[0][0])
