@@ -475,13 +475,13 @@ static void decision_query(struct ac_entity *entity, struct ac_call *call)
 {
 	struct ac_host *host = entity->shard->host;
 	/* A consumer that queries a deleted entity must get on, since an import waits for it. */
+	const bool is_held = entity->deleted_ms == 0 && entity->shard->replaced.count > 0 &&
+			     ac_import_holds_back(entity->shard, call);
 	if (entity->deleted_ms != 0) {
 		ac_deletion_answer(entity, call);
-	} else if (entity->shard->replaced.count > 0 && ac_import_holds_back(entity->shard, call)) {
-		ac_answer(host, call);
-	} else if (entity->proxy != NULL) {
+	} else if (!is_held && entity->proxy != NULL) {
 		ac_proxy_add(entity->proxy, call);
-	} else if (ac_query(host, entity->type, entity->state, entity->seq, call)) {
+	} else if (!is_held && ac_query(host, entity->type, entity->state, entity->seq, call)) {
 		ac_decision_answer(entity, call);
 	} else {
 		ac_answer(host, call);

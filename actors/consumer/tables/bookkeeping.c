@@ -153,6 +153,15 @@ static void bookkeeping_complete_state(struct ac_task *task, const char *stored_
 	}
 }
 
+static json_t *bookkeeping_parse(const char *text)
+{
+	json_t *value = NULL;
+	return text[0] != '\0' && pr_json_load(rt_bytes_str(text), &value,
+					  &(struct rt_errinfo){0}) == RT_OK
+		       ? value
+		       : NULL;
+}
+
 enum ac_task_end ac_bookkeeping_read(struct ac_task *task)
 {
 	AC_TASK_TRY(task->state == NULL ? bookkeeping_inspect(task) : AC_TASK_OK);
@@ -167,9 +176,9 @@ enum ac_task_end ac_bookkeeping_read(struct ac_task *task)
 	ac_task_define(task, "read_version", version);
 	ac_task_define(task, "read_asked", asked);
 	task->position = version[0] != '\0' ? ac_script_value(task, 1) : NULL;
-	task->asked = ac_task_keep(task, json_loads(asked, 0, NULL));
+	task->asked = ac_task_keep(task, bookkeeping_parse(asked));
 	task->state = ac_task_keep(task,
-		state[0] != '\0' ? json_loads(state, 0, NULL)
+		state[0] != '\0' ? bookkeeping_parse(state)
 				 : json_pack("{ss sI}", "id",
 					   ac_task_hash(task, ac_json_text(task->request, "seed")),
 					   "createdMs", ac_json_number(task->request, "timeMs")));
@@ -211,11 +220,11 @@ enum ac_task_end ac_change_commit(struct ac_task *task)
 		"DO UPDATE SET state = excluded.state",
 		state);
 	free(state);
-	task->has_changed = true;
 	if (task->asked == NULL) {
 		AC_STEP(task, PLAIN, "DELETE" ASKED " AND state = {'read_asked}");
 	}
 	AC_TASK_TRY(ac_script_run(task));
+	task->commit_count++;
 	return ac_bookkeeping_read(task);
 }
 
@@ -262,10 +271,11 @@ json_t *ac_bookkeeping_writer(struct ac_task *task, const json_t *generation, bo
 		store = ac_bookkeeping_store(task, "?", version);
 		fence = AC_TEXT(task,
 			" AND " VERSION
-			" IN (0, {1}) AND (SELECT {live_generation} FROM troupe_projections" MINE
-			") = {2}",
+			" IN (0, {1}) AND EXISTS (SELECT 1 FROM troupe_projections" MINE
+			" AND {live_generation} = {2} AND coalesce({live_cluster}, {'3}) = {'3})",
 			ac_task_number(task, version),
-			ac_task_number(task, ac_json_number(generation, "generation")));
+			ac_task_number(task, ac_json_number(generation, "generation")),
+			task->cluster);
 	}
 	for (size_t i = 0; i < sizeof(statements) / sizeof(statements[0]); i++) {
 		ac_json_put(task->script, statements[i][0],

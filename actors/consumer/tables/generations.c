@@ -23,8 +23,9 @@ bool ac_generations_writes(const struct ac_task *task, const json_t *generation)
 		!generations_agree(task, generation, "tag")) {
 		return false;
 	}
-	for (size_t i = 0; i < json_array_size(own); i++) {
-		if (ac_json_lists(theirs, ac_json_string(json_array_get(own, i)))) {
+	for (size_t i = 0; i < json_array_size(theirs); i++) {
+		if (json_object_get(task->own_tables, ac_json_string(json_array_get(theirs, i))) !=
+			NULL) {
 			return true;
 		}
 	}
@@ -225,6 +226,32 @@ enum ac_task_end ac_generations_check_rebuild(struct ac_task *task)
 	return generations_check_claim(task);
 }
 
+/* Removes a program's request for a rebuild, and lets the task begin again. */
+static enum ac_task_end generations_drop_request(struct ac_task *task)
+{
+	task->asked = NULL;
+	ac_change_begin(task);
+	AC_TASK_TRY(ac_change_commit(task));
+	return AC_TASK_MOVED;
+}
+
+/* A request that cannot be met is dropped, or it would keep all workers from the live tables. */
+static enum ac_task_end generations_start_asked(struct ac_task *task)
+{
+	/* The program did not know its cluster. The one that fills the new tables says so. */
+	ac_json_put(task->state, "cluster", json_null());
+	task->asked = NULL;
+	const enum ac_task_end end = ac_generations_rebuild(task, true);
+	if (end != AC_TASK_FAILED) {
+		return end;
+	}
+	ac_task_log(task, "error",
+		AC_TEXT(task, "projection {name}: the requested rebuild cannot begin: {1}",
+			task->why));
+	AC_TASK_TRY(ac_bookkeeping_read(task));
+	return generations_drop_request(task);
+}
+
 static enum ac_task_end generations_start_needed(struct ac_task *task, bool is_first)
 {
 	const json_t *live = ac_json_child(task->state, "live"),
@@ -234,17 +261,11 @@ static enum ac_task_end generations_start_needed(struct ac_task *task, bool is_f
 	const json_int_t newest =
 		built > ac_json_number(live, "version") ? built : ac_json_number(live, "version");
 	if (task->asked != NULL && ac_json_number(task->asked, "version") < newest) {
-		task->asked = NULL;
-		ac_change_begin(task);
-		AC_TASK_TRY(ac_change_commit(task));
-		return AC_TASK_MOVED;
+		return generations_drop_request(task);
 	}
 	if (generations_can_rebuild(task) &&
 		(is_first ? ac_generations_writes : ac_generations_builds)(task, task->asked)) {
-		/* The program did not know its cluster. The one that fills the new tables says so. */
-		task->asked = NULL;
-		ac_json_put(task->state, "cluster", json_null());
-		return ac_generations_rebuild(task, true);
+		return generations_start_asked(task);
 	}
 	if (!generations_can_rebuild(task) || ac_generations_is_foreign(task)) {
 		return AC_TASK_OK;

@@ -314,8 +314,9 @@ static const char *const postgres_variables[] = {"settings", "SELECT current_sch
 	("SELECT relname || '.' || attname FROM pg_class c JOIN pg_attribute ON attrelid = c.oid "
 	 "JOIN pg_namespace n ON n.oid = relnamespace WHERE nspname = current_schema() AND attnum "
 	 "> 0 AND relname"),
-	"live_generation", "(state::json -> 'live' ->> 'generation')::bigint", "instr", "strpos",
-	"for_update", " FOR UPDATE", "connection", "pg_backend_pid()", NULL};
+	"live_cluster", "state::json ->> 'cluster'", "live_generation",
+	"(state::json -> 'live' ->> 'generation')::bigint", "instr", "strpos", "for_update",
+	" FOR UPDATE", "connection", "pg_backend_pid()", NULL};
 
 const struct ac_dialect ac_dialect_postgres = {.variables = postgres_variables,
 	.create = postgres_shadow_create,

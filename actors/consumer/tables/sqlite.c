@@ -111,13 +111,14 @@ static enum ac_task_end sqlite_shadow_create(struct ac_task *task)
 	if (ac_json_text(task->variables, "home")[0] == '\0') {
 		return AC_END(task, UNFIT, "the database is in memory");
 	}
+	const size_t commit_count = task->commit_count;
 	enum ac_task_end end = sqlite_shadow_fill_file(task);
 	if (end == AC_TASK_OK) {
 		ac_change_begin(task);
 		end = ac_change_commit(task);
 	}
-	/* No rollback removes a file. If the state names it after all, the rebuild starts again. */
-	if (end != AC_TASK_OK && end != AC_TASK_PENDING) {
+	/* No rollback removes a file. */
+	if (task->commit_count == commit_count && end != AC_TASK_PENDING) {
 		ac_json_put(task->script, "remove", json_pack("[s]", AC_TEXT(task, PATH)));
 		AC_TASK_TRY(ac_script_run(task));
 	}
@@ -146,6 +147,11 @@ static void sqlite_shadow_add_to_writer(struct ac_task *task)
 
 static enum ac_task_end sqlite_shadow_explain(struct ac_task *task, const char *error)
 {
+	if (strstr(error, "no such table: main.troupe_positions") != NULL) {
+		/* The file is empty. Without it, the rebuild starts again. */
+		ac_json_put(task->script, "remove", json_pack("[s]", AC_TEXT(task, PATH)));
+		return ac_script_run(task);
+	}
 	if (strstr(error, "troupe_live_view") != NULL) {
 		return AC_END(
 			task, UNFIT, "the function reads a view that {setup} does not create");
@@ -284,8 +290,9 @@ static const char *const sqlite_variables[] = {"settings",
 	"columns",
 	("SELECT m.name || '.' || c.name FROM sqlite_master m, pragma_table_info(m.name) c WHERE "
 	 "m.name"),
-	"live_generation", "json_extract(state, '$.live.generation')", "instr", "instr",
-	"for_update", "", "connection", "0", NULL};
+	"live_cluster", "json_extract(state, '$.cluster')", "live_generation",
+	"json_extract(state, '$.live.generation')", "instr", "instr", "for_update", "",
+	"connection", "0", NULL};
 
 const struct ac_dialect ac_dialect_sqlite = {.variables = sqlite_variables,
 	.create = sqlite_shadow_create,

@@ -192,7 +192,7 @@ static enum ac_task_end tables_look(struct ac_task *task)
 	/* The pause after a failed swap ends without a change of the rows. And another worker may
 	 * undo a change of this task before the next `watch`. */
 	ac_json_put(task->response, "again",
-		json_boolean(task->has_changed || ac_json_text(memory, "problem")[0] != '\0'));
+		json_boolean(task->commit_count > 0 || ac_json_text(memory, "problem")[0] != '\0'));
 	ac_bookkeeping_add_watch(task);
 	(void)json_object_update_new(task->response,
 		json_pack("{sO sO ss sb s[]}", "memory", memory, "watch", ac_script_take(task),
@@ -229,17 +229,20 @@ static enum ac_task_end tables_claim(struct ac_task *task)
 
 static enum ac_task_end tables_explain(struct ac_task *task)
 {
+	bool exists = false;
 	if (tables_session(task, "next") != NULL) {
+		AC_TASK_TRY(ac_generations_select_shadow(task));
 		task->why = ac_json_text(task->request, "error");
 		const enum ac_task_end end = ac_json_flag(task->request, "unfit")
 						     ? AC_TASK_UNFIT
 						     : task->dialect->explain(task, task->why);
-		if (end != AC_TASK_UNFIT) {
-			return end;
-		}
-		AC_TASK_TRY(ac_generations_fall_back(task));
+		AC_TASK_TRY(end == AC_TASK_UNFIT ? ac_generations_fall_back(task)
+			    : end == AC_TASK_OK  ? task->dialect->find(task, &exists)
+						 : end);
 	}
-	ac_json_put(task->response, "replaced", json_true());
+	if (!exists) {
+		ac_json_put(task->response, "replaced", json_true());
+	}
 	return AC_TASK_OK;
 }
 
@@ -291,6 +294,7 @@ static enum ac_task_end tables_rebuild(struct ac_task *task)
 	AC_TASK_TRY(tables_challenge(task));
 	AC_TASK_TRY(ac_generations_check_rebuild(task));
 	ac_json_put(task->state, "cluster", json_string(task->cluster));
+	task->asked = NULL;
 	return ac_generations_rebuild(task, false);
 }
 
@@ -374,6 +378,12 @@ static rt_err tables_read_request(struct ac_task *task, struct rt_errinfo *info)
 	for (const char *const *variable = task->dialect->variables; *variable != NULL;
 		variable += 2) {
 		ac_task_define(task, variable[0], variable[1]);
+	}
+	const json_t *claimed = json_object_get(task->claim, "tables");
+	task->own_tables = ac_task_keep(task, json_object());
+	for (size_t i = 0; i < json_array_size(claimed); i++) {
+		ac_json_put(
+			task->own_tables, ac_json_string(json_array_get(claimed, i)), json_true());
 	}
 	ac_task_define(task, "version", ac_task_number(task, version));
 	ac_task_define(task, "listed", ac_task_join(task, tables, "{'1}", ", "));

@@ -44,17 +44,18 @@ struct ac_task {
 	const char *cluster, *why;
 	struct rt_arena arena;
 	bool is_too_large;
-	json_t *kept;      /* owns the values of ac_task_keep */
-	json_t *variables; /* the text for each {name} of a template */
-	json_t *script;    /* the one that is being built */
-	json_t *result;    /* of the last one that has run */
+	json_t *own_tables; /* has the claim's tables as keys */
+	json_t *kept;       /* owns the values of ac_task_keep */
+	json_t *variables;  /* the text for each {name} of a template */
+	json_t *script;     /* the one that is being built */
+	json_t *result;     /* of the last one that has run */
 	size_t result_count;
 	/* What ac_bookkeeping_read has found. `state` is the JSON of troupe_projections, completed by
 	 * the row of troupe_positions; `asked` is the claim of a program that asks for a rebuild. */
 	json_t *state, *asked;
 	const char *position; /* NULL if the tables are yet to be created */
 	bool is_stored, has_version_column;
-	bool has_changed; /* the state */
+	size_t commit_count; /* how often the task has changed the state */
 };
 
 /* What differs between databases. Each function is about the shadow that the variable {place}

@@ -186,6 +186,13 @@ class WithSqlite(Projected):
         self.assertEqual([self.rows(), self.sql("SELECT n FROM parts"), self.sql("SELECT n FROM stars")],
                          [of(2, 1), [1], [1]])
 
+    async def test_a_request_that_cannot_be_met_does_not_stop_the_live_tables(self) -> None:
+        self.sql(SEEN)
+        await self.work(seen := self.seen(setup=(), reset=(), tables=["seen", "missing"]))
+        await asyncio.to_thread(seen.rebuild)
+        self.assertIn("missing", await self.logged("cannot begin"))
+        await seen.reached(await self.add(1), 60)
+
     async def test_a_swap_that_fails_changes_nothing_and_is_tried_again(self) -> None:
         async with await self.work(old := self.seen()):
             await old.reached(at := await self.add(1), 60)
@@ -467,6 +474,28 @@ class OnlySqlite(Projected):
         await self.work(copy)
         at = await self.add(*range(1, 20))
         await asyncio.gather(seen.reached(at, 60), copy.reached(at, 60))
+
+    async def test_rebuild_waits_for_a_writer(self) -> None:
+        def connect() -> Any:
+            connection = self.connect()
+            connection.set_trace_callback(lambda sql: sql.startswith("UPDATE") and writer.commit())
+            return connection
+
+        self.seen().rebuild()
+        writer = self.stack.enter_context(contextlib.closing(self.connect()))
+        writer.execute("PRAGMA journal_mode = WAL")
+        writer.execute("INSERT INTO seen VALUES (1, 1)")
+        self.seen(connect=connect).rebuild()
+        self.assertEqual(self.rows(), of(1, 1))
+
+    async def test_an_emptied_shadow_is_made_again(self) -> None:
+        async with await self.work(old := self.seen()):
+            await old.reached(await self.add(1), 60)
+        async with await self.work(self.seen(2, lambda n, db: 1 / 0)):
+            await self.logged("ZeroDivisionError")
+        open(f"{self.directory}/{self.leftovers()[0]}", "w").close()
+        await self.work(self.seen(2))
+        await self.logged("generation 3, of version 2, is live")
 
     async def test_triggers_fire_once_and_first_rows_are_not_doubled(self) -> None:
         seen = self.seen(reset=["DROP TABLE seen", "DROP TABLE total"], setup=[

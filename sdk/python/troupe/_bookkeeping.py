@@ -104,9 +104,12 @@ def identity(db: Connection, id: str) -> str:
 def create(db: Connection, definition: Definition) -> None:
     """Makes the first tables, unless they exist."""
     name, version = definition.name, definition.version
-    with db.transaction():
-        if db.sqlite:  # It waits for a writer only if it has not read yet.
+    known = read(db, name).state
+    if db.sqlite:
+        with db.transaction():
             db.execute("CREATE TABLE IF NOT EXISTS troupe_positions (name TEXT PRIMARY KEY, position TEXT NOT NULL)")
+    with db.transaction():
+        if db.sqlite:  # A transaction waits for another writer only if it has not read yet.
             db.execute("UPDATE troupe_positions SET name = name WHERE 0")
         for key in () if db.sqlite else ("", name):
             home, = db.column("SELECT current_schema()")
@@ -118,8 +121,10 @@ def create(db: Connection, definition: Definition) -> None:
         if row[0] is None:
             values = f"{version}, ''" if len(row) > 2 else "'f1.0-000000'" if version > 1 else "''"
             db.execute(f"INSERT INTO troupe_positions VALUES (?, {values})", name)
-            state = {"id": os.urandom(8).hex(), "createdMs": int(time.time() * 1000), "last": 1, "next": None}
-            db.execute(_SAVE, name, json.dumps({**state, "live": {**definition.claim, "generation": 1}}))
+            last = known.get("last", 0) + 1
+            db.execute(_SAVE, name, json.dumps({
+                "id": os.urandom(8).hex(), "createdMs": int(time.time() * 1000), **known, "last": last,
+                "live": {**definition.claim, "generation": last}, "next": None}))
             for sql in definition.setup:
                 db.execute(sql)
 

@@ -61,7 +61,9 @@ class Projection:
             return position or "no worker has created its tables yet"
         if live < version:
             return f"its tables are at version {live}, and this program has {version}"
-        if next and next["awaited"] and next["version"] <= version or live <= asked.get("version", 0) <= version:
+        if live <= asked.get("version", 0) <= version:
+            return "it is being rebuilt once a worker with that definition, and a package of 0.23.0 or later, runs"
+        if next and next["awaited"] and next["version"] <= version:
             return "it is being rebuilt"
         at, noted = Cursor(position), state.get("gone") or {}
         why = ", ".join(f"it is at {one}:{at[one]} and needs {one}:{to}" for one, to in wanted.items() if at[one] < to)

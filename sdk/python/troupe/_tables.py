@@ -144,9 +144,12 @@ class Tables:
     def fill(self, events: Sequence[Stored[bytes]]) -> None:
         """For the test kit: makes the tables of this version, and applies events without a position."""
         definition = self.definition
-        if 0 < bookkeeping.read(self.db, definition.name).version < definition.version and definition.reset:
+        position, version, _, _ = bookkeeping.read(self.db, definition.name)
+        reset = definition.own["reset"] or [f'DELETE FROM "{table}"' for table in reversed(definition.tables)]
+        if position == "" and version < definition.version and reset:
             with self.db.transaction():
-                run_steps(self.db, [{"own": "reset"}], definition.own)
+                for sql in reset:
+                    self.db.execute(sql)
                 self.db.execute("DELETE FROM troupe_positions WHERE name = ?", definition.name)
         bookkeeping.create(self.db, definition)
         with self.db.transaction() as handle:

@@ -12,6 +12,7 @@ export type Claim = { version: number; types: string[]; tag: string; source: str
 /** The JSON in troupe_projections, as far as it is read here. */
 interface State {
   id?: string;
+  last?: number;
   live?: Partial<Claim>;
   next?: (Claim & { awaited?: boolean }) | null;
   gone?: { position: string; why: string } | null;
@@ -80,8 +81,10 @@ export class Bookkeeping {
   }
 
   /** Makes the first tables, unless they exist. */
-  create(): Promise<void> {
+  async create(): Promise<void> {
     const { name, claim, own } = this.projection;
+    const { state } = await this.read();
+    const last = (state.last ?? 0) + 1;
     return this.run("write", async (db) => {
       for (const key of this.isSqlite ? [] : ["", name]) {
         const [home] = await db.column("SELECT current_schema()");
@@ -94,9 +97,9 @@ export class Bookkeeping {
       const [row] = await db.rows("SELECT p.* FROM (SELECT 1) one LEFT JOIN troupe_positions p ON name = ?", name);
       if (row[0]) return;
       const values = row.length > 2 ? `${claim.version}, ''` : claim.version > 1 ? "'f1.0-000000'" : "''";
-      const [id, live] = [randomBytes(8).toString("hex"), { ...claim, generation: 1 }];
+      const [id, live] = [randomBytes(8).toString("hex"), { ...claim, generation: last }];
       await db.rows(`INSERT INTO troupe_positions VALUES (?, ${values})`, name);
-      await db.rows(SAVE, name, JSON.stringify({ id, createdMs: Date.now(), last: 1, live, next: null }));
+      await db.rows(SAVE, name, JSON.stringify({ id, createdMs: Date.now(), ...state, last, live, next: null }));
       await db.script(own.setup);
     });
   }

@@ -91,12 +91,13 @@ async function positionOf(db: Statements, sql: string): Promise<string> {
 
 /** @internal For the test kit: makes the tables of this version, and applies events without a position. */
 export async function fill(bookkeeping: Bookkeeping, events: RawEvent[]): Promise<boolean> {
-  const { name, claim, own } = bookkeeping.projection;
+  const { name, claim, own, options } = bookkeeping.projection;
   const { position, version, state } = await bookkeeping.read();
   if (position || state.next) return false;
-  if (position === "" && version < claim.version && own.reset) {
+  const reset = own.reset || options.tables?.map((table) => `DELETE FROM "${table}"`).reverse().join(";");
+  if (position === "" && version < claim.version && reset) {
     const forget = "DELETE FROM troupe_positions WHERE name = ?";
-    await bookkeeping.run("write", (db) => db.script(own.reset).then(() => db.rows(forget, name)));
+    await bookkeeping.run("write", (db) => db.script(reset).then(() => db.rows(forget, name)));
   }
   await bookkeeping.create();
   await bookkeeping.run("write", (db) => handle(db, bookkeeping.projection, events.entries()));

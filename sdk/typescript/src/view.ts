@@ -76,7 +76,9 @@ export class View {
     if (position === undefined || position.startsWith("torn:"))
       return position ?? "no worker has created its tables yet";
     if (live < version) return `its tables are at version ${live}, and this program has ${version}`;
-    if ((next?.awaited && next.version <= version) || (live <= asked && asked <= version)) return "it is being rebuilt";
+    if (live <= asked && asked <= version)
+      return "it is being rebuilt once a worker with that definition, and a package of 0.23.0 or later, runs";
+    if (next?.awaited && next.version <= version) return "it is being rebuilt";
     const saved = offsetsOf(position);
     const lacking = wanted.find(([shard, offset]) => (saved.get(shard) ?? 0) < offset);
     let gone = state.gone?.position === position ? state.gone.why : "";
