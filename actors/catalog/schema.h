@@ -103,8 +103,8 @@ bool ac_schema_breaks(const struct ac_type *reader, const struct ac_type *before
 void ac_schema_describe(
 	const struct ac_message *message, const struct ac_misread *why, struct pr_buffer *out);
 /* Appends advice on the code that the reader's author must write to fix the incompatibility.
- * `language` is the one from the worker's Hello; if it is empty, the advice covers each language
- * that the reader may be written in. */
+ * `language` is the one from the worker's Hello. For a language that the node does not know, the
+ * advice is in words instead of code. */
 void ac_schema_advise(const struct ac_type *reader, const struct ac_message *message,
 	const struct ac_misread *why, const char *language, struct pr_buffer *out);
 

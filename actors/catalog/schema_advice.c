@@ -1,5 +1,5 @@
-/* schema_advice.c - describes a schema incompatibility, and suggests the Python, TypeScript or C
- * code that fixes it. */
+/* schema_advice.c - describes a schema incompatibility, and suggests a fix: as Python, TypeScript
+ * or C code, or in words for any other language. */
 #include <stdio.h>
 
 #include "actors/catalog/schema_core.h"
@@ -109,6 +109,30 @@ static void advice_c(const struct advice *advice, struct pr_buffer *out)
 		advice->event, advice->to, advice->from);
 }
 
+static void advice_words(const struct advice *advice, struct pr_buffer *out)
+{
+	const char *path = advice->why->path;
+	if (advice->why->cause == AC_MISREAD_NAME) {
+		pr_buffer_printf(out,
+			"\"%s\" as the event's stored name, if it was renamed; else keep the event "
+			"and the code that applies it",
+			advice->event);
+		return;
+	}
+	pr_buffer_printf(out, "version %u of event %s, with an upcaster from version %u",
+		advice->to, advice->event, advice->from);
+	if (advice->renamed != NULL) {
+		pr_buffer_printf(out, " that renames %s to %s", advice->field, advice->renamed);
+	} else if (advice->removed) {
+		pr_buffer_printf(out, " that removes %s", advice->field);
+	} else if (advice->why->cause == AC_MISREAD_DEFAULT) {
+		pr_buffer_printf(out, " that gives a missing %s the old default", path);
+	} else if (advice->field[0] != '\0') {
+		pr_buffer_printf(out, " that gives %s its new value", advice->field);
+	}
+	pr_buffer_str(out, advice->more ? ", and keep the other upcasters" : "");
+}
+
 static void advice_event(const struct ac_type *reader, const struct ac_message *message,
 	const struct ac_misread *why, struct advice *advice)
 {
@@ -169,13 +193,14 @@ void ac_schema_advise(const struct ac_type *reader, const struct ac_message *mes
 	advice_event(reader, message, why, &advice);
 	pr_buffer_str(out, "Write ");
 	if (ac_type_declaration(reader)->protobuf) {
-		advice_c(&advice, out);
-	} else if (strcmp(language, "python") == 0 || strcmp(language, "typescript") == 0) {
-		(language[0] == 'p' ? advice_python : advice_typescript)(&advice, out);
-	} else {
-		pr_buffer_str(out, "in Python ");
+		/* The first versions of `troupe work` name no language. */
+		bool is_c = language[0] == '\0' || strcmp(language, "c") == 0;
+		(is_c ? advice_c : advice_words)(&advice, out);
+	} else if (strcmp(language, "python") == 0) {
 		advice_python(&advice, out);
-		pr_buffer_str(out, "; in TypeScript ");
+	} else if (strcmp(language, "typescript") == 0) {
 		advice_typescript(&advice, out);
+	} else {
+		advice_words(&advice, out);
 	}
 }

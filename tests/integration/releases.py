@@ -67,7 +67,10 @@ class Admission(Releases):
         upcast = eval(said[said.index("upcast=") + 7:said.index(") above class")])
         self.assertEqual(upcast[1]({"n": 5, "more": 1}), {"cents": 5, "more": 1})
         self.assertIn("({ n, ...rest }) => ({ ...rest, cents: n })", self.rejection(renamed, language="typescript"))
-        self.assertRegex(self.rejection(renamed), "in Python @event.*in TypeScript Added: versions")
+        for language in ("", "go"):
+            self.assertIn("Write version 2 of event Added, with an upcaster from version 1 that renames n to cents",
+                          self.rejection(renamed, language=language))
+        self.assertIn('Write "Added" as the', self.rejection(release("2", name="Increased"), language="go"))
         self.assertIn('@event(name="Added")', self.rejection(release("2", name="Increased"), language="python"))
         self.hand(**release("2", stored=[{"name": "cents", "type": "int64"}], version=2, oldest=1))
         self.assertIn("unchanged upcaster", self.rejection(release("3", version=2, oldest=1)))
