@@ -73,15 +73,21 @@ static rt_err addresses_follow(
 	return pr_credentials_check_url(addresses->has_token ? "some" : "", NULL, out, info);
 }
 
+/* Notes the cluster's members, writes their usable addresses to `out`, and returns how many. */
 static uint32_t addresses_named(
-	const struct tr_addresses *addresses, struct rt_bytes turns, struct tr_address *out)
+	struct tr_addresses *addresses, struct rt_bytes turns, struct tr_address *out)
 {
 	struct rt_bytes body;
 	uint32_t count = 0;
-	while (count < TR_ADDRESSES_MAX && pr_item_next(&turns, TURNS_NODE, &body) > 0) {
+	addresses->member_count = 0;
+	while (addresses->member_count < TR_ADDRESSES_MAX &&
+		pr_item_next(&turns, TURNS_NODE, &body) > 0) {
 		struct rt_errinfo info = {.text = "its address is malformed"};
 		Troupe__Work__Node *node =
 			pr_validate_unpack(&troupe__work__node__descriptor, NULL, body);
+		if (node != NULL) {
+			addresses->members[addresses->member_count++] = node->node;
+		}
 		if (node != NULL &&
 			addresses_follow(addresses, node->url, out[count].url, &info) == RT_OK) {
 			out[count++].node = node->node;
@@ -101,6 +107,13 @@ bool tr_addresses_learn(struct tr_addresses *addresses, struct rt_bytes turns)
 	struct tr_address *named = RT_MUST(calloc(TR_ADDRESSES_MAX, sizeof(*named)));
 	uint32_t count = addresses_named(addresses, turns, named);
 	bool changed = false;
+	for (uint32_t i = 0; i < addresses->given; i++) {
+		uint32_t owners = 0;
+		for (uint32_t k = 0; k < count; k++) {
+			owners += strcmp(addresses->at[i].url, named[k].url) == 0;
+		}
+		addresses->at[i].is_direct = owners == 1;
+	}
 	for (uint32_t i = addresses->given; i < addresses->count; i++) {
 		bool stays = addresses->at[i].url[0] == '\0';
 		for (uint32_t k = 0; !stays && k < count; k++) {

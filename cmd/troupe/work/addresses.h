@@ -17,6 +17,8 @@ struct tr_address {
 	/* The node that responded at the URL, or is reported to be there; 0 if unknown. */
 	uint64_t node;
 	char url[PR_URL_MAX]; /* "" if the entry is free */
+	/* For a given address: exactly one node advertises it, so it is not a load balancer's. */
+	bool is_direct;
 };
 
 struct tr_addresses {
@@ -27,6 +29,9 @@ struct tr_addresses {
 	 * are then ignored. */
 	bool has_token;
 	struct tr_address at[TR_ADDRESSES_MAX];
+	/* The numbers of the cluster's nodes, including those whose addresses are ignored. */
+	uint64_t members[TR_ADDRESSES_MAX];
+	uint32_t member_count;
 };
 
 /* Initializes the list from comma-separated URLs. Returns RT_E_INVAL, with the reason in info, if a

@@ -15,7 +15,9 @@
 #include "proto/work.pb-c.h"
 #include "runtime/base/backoff.h"
 #include "runtime/base/clock.h"
+#include "runtime/base/hash.h"
 #include "runtime/base/log.h"
+#include "sharding/cluster/cluster.pb-c.h"
 
 #define POLLS        2u
 #define PIECE_BYTES  (512u * 1024u)
@@ -25,10 +27,14 @@
 #define PAUSE_MS     10u /* the first delay of the exponential backoff */
 #define PAUSE_MAX_MS 500u
 #define LEAVE_MS     1000u
+/* Each address has the session of its index. The sessions after those belong to sessions_search. */
+#define SESSIONS_MAX (2 * TR_ADDRESSES_MAX)
 
-/* CLOSED --> HELLO --> WORKING --> BYE. Every stage can also lead back to CLOSED. */
+/* CLOSED --> PROBE --> HELLO --> WORKING --> BYE. Only sessions_search goes through PROBE. Every
+ * stage can also lead back to CLOSED. */
 enum session_stage {
 	CLOSED,
+	PROBE,
 	HELLO,
 	WORKING,
 	BYE
@@ -45,7 +51,9 @@ struct session_poll {
 
 struct session {
 	struct sessions *all;
-	uint32_t index;       /* the index of the session's address */
+	uint32_t index;       /* the index in sessions.at */
+	uint32_t address;     /* the index of the session's address */
+	uint64_t node;        /* the node of the last Welcome */
 	char url[PR_URL_MAX]; /* the address at the time of connecting */
 	enum session_stage stage;
 	struct pr_link link;
@@ -78,7 +86,10 @@ struct sessions {
 	uint64_t stay_ms, drain_ms;
 	uint64_t leave_ms; /* the deadline for exiting; 0 unless the process is stopping */
 	int exit_code;
-	struct session at[TR_ADDRESSES_MAX];
+	uint32_t probes;      /* how many probes sessions_search has begun */
+	uint64_t probe_ms;    /* the earliest time of the next probe */
+	uint32_t found_count; /* how many sessions it has ever used */
+	struct session at[SESSIONS_MAX];
 };
 
 static void sessions_leave(struct sessions *all)
@@ -94,6 +105,7 @@ static void sessions_leave(struct sessions *all)
 static void session_close(struct session *session, const char *why)
 {
 	struct sessions *all = session->all;
+	why = session->stage == PROBE ? NULL : why;
 	bool had_states = session->stage >= WORKING;
 	bool distrusted = session->link.permanent && session->link.tls != NULL;
 	bool news = session->pause_ms == 0 || (distrusted && !session->distrusted);
@@ -125,14 +137,35 @@ static void session_close(struct session *session, const char *why)
 	}
 }
 
-/* Returns true if this worker already has a working session with the same node, through another of
- * that node's addresses. */
-static bool session_has_twin(const struct session *session)
+static uint32_t sessions_count(const struct sessions *all)
 {
-	const struct tr_addresses *addresses = session->all->addresses;
-	uint64_t node = addresses->at[session->index].node;
-	for (uint32_t i = 0; node != 0 && i < addresses->count; i++) {
-		if (session->all->at[i].stage == WORKING && addresses->at[i].node == node) {
+	return all->addresses->count + all->found_count;
+}
+
+/* Returns one of the sessions in use, for an `i` below sessions_count. */
+static struct session *sessions_get(struct sessions *all, uint32_t i)
+{
+	return &all->at[i < all->found_count ? TR_ADDRESSES_MAX + i : i - all->found_count];
+}
+
+/* Returns true if this worker has a working session with the node, through any address. */
+static bool sessions_serve(struct sessions *all, uint64_t node)
+{
+	for (uint32_t i = 0; node != 0 && i < sessions_count(all); i++) {
+		const struct session *session = sessions_get(all, i);
+		if (session->stage == WORKING && session->node == node) {
+			return true;
+		}
+	}
+	return false;
+}
+
+/* Returns true if the node is a member without a session. With 0 it asks that of any member. */
+static bool sessions_lack(struct sessions *all, uint64_t node)
+{
+	for (uint32_t i = 0; i < all->addresses->member_count; i++) {
+		uint64_t member = all->addresses->members[i];
+		if ((node == 0 || node == member) && !sessions_serve(all, member)) {
 			return true;
 		}
 	}
@@ -143,7 +176,8 @@ static bool session_has_twin(const struct session *session)
 static void session_call(struct session *session, const char *name, const struct tr_buffer *payload)
 {
 	const struct pr_call call = {.call_id = 1,
-		.kind = TROUPE__KIND__KIND_WORK,
+		.kind = session->stage == PROBE ? TROUPE__KIND__KIND_CLUSTER
+						: TROUPE__KIND__KIND_WORK,
 		.name = rt_bytes_str(name),
 		.payload = tr_buffer_bytes(payload)};
 	session->due_ms = rt_clock_now_ms() + SILENCE_MS;
@@ -236,6 +270,20 @@ static void session_refused(struct session *session, const struct pr_answer *ans
 	session_close(session, NULL);
 }
 
+static void session_probed(struct session *session, struct rt_bytes payload)
+{
+	Troupe__Cluster__Presence *presence =
+		pr_validate_unpack(&troupe__cluster__presence__descriptor, NULL, payload);
+	if (presence != NULL && presence->node != 0 &&
+		sessions_lack(session->all, presence->node)) {
+		session->stage = HELLO;
+		session_call(session, "hello", &session->all->work->hello);
+	} else {
+		session_close(session, NULL);
+	}
+	troupe__cluster__presence__free_unpacked(presence, NULL);
+}
+
 static void session_welcomed(struct session *session, struct rt_bytes payload)
 {
 	Troupe__Work__Welcome *welcome =
@@ -248,8 +296,11 @@ static void session_welcomed(struct session *session, struct rt_bytes payload)
 	session->all->work->shared->welcomed = true;
 	session->number = welcome->session;
 	session->keeps_timers = welcome->timers;
-	session->all->addresses->at[session->index].node = welcome->node;
-	if (session_has_twin(session)) {
+	session->node = welcome->node;
+	if (session->index == session->address) {
+		session->all->addresses->at[session->address].node = welcome->node;
+	}
+	if (sessions_serve(session->all, welcome->node)) {
 		session_say_bye(session, NULL);
 	} else {
 		/* After a fault has restarted this worker process, log at debug level, so that the
@@ -327,6 +378,8 @@ static void session_listen(struct session *session, short allowed)
 			continue;
 		} else if (session->stage == BYE) {
 			session_close(session, NULL);
+		} else if (session->stage == PROBE) {
+			session_probed(session, answer.payload);
 		} else if (answer.code == TROUPE_OK) {
 			session_welcomed(session, answer.payload);
 		} else {
@@ -340,29 +393,61 @@ static void session_listen(struct session *session, short allowed)
 
 /* ---- timeouts and the poll loop ---- */
 
+static void session_connect(struct session *session, enum session_stage stage)
+{
+	memcpy(session->url, session->all->addresses->at[session->address].url,
+		sizeof(session->url));
+	session->stage = stage;
+	pr_link_open(&session->link, session->url, session->all->work->tls, NULL);
+}
+
+/* Looks for the nodes without a session behind the given addresses, which may be those of load
+ * balancers. Each probe asks a new connection which node it has reached. The pauses have jitter, or
+ * else workers in lockstep could always get the same node from a round-robin balancer. */
+static void sessions_search(struct sessions *all)
+{
+	if (all->now_ms < all->probe_ms || all->leave_ms != 0 || !all->work->shared->serving) {
+		return;
+	}
+	uint32_t address = all->probes % all->addresses->given, place = 0;
+	uint32_t pause_ms = rt_backoff_ms(all->probes++, PAUSE_MS, PAUSE_MAX_MS);
+	all->probe_ms = all->now_ms + pause_ms -
+			rt_hash_mix(all->now_ms * (uint64_t)getpid()) % (pause_ms / 2);
+	while (place < all->found_count && sessions_get(all, place)->stage != CLOSED) {
+		place++;
+	}
+	if (!all->addresses->at[address].is_direct && place < TR_ADDRESSES_MAX &&
+		sessions_lack(all, 0)) {
+		all->found_count += place == all->found_count;
+		struct session *session = sessions_get(all, place);
+		session->address = address;
+		session_connect(session, PROBE);
+		session_call(session, "presence", &(struct tr_buffer){0});
+	}
+}
+
 /* Does the session's work that is due, and returns the time of its next deadline. */
 static uint64_t session_tend(struct session *session)
 {
 	struct sessions *all = session->all;
-	const char *url = all->addresses->at[session->index].url;
+	const char *url = all->addresses->at[session->address].url;
 	bool unwanted = all->leave_ms != 0 || url[0] == '\0';
 	if (session->stage == CLOSED) {
 		if (session->due_ms > all->now_ms) {
 			return session->due_ms;
 		}
-		if (unwanted || session_has_twin(session)) {
+		if (unwanted || session->index != session->address ||
+			sessions_serve(all, all->addresses->at[session->address].node)) {
 			return UINT64_MAX;
 		}
-		memcpy(session->url, url, sizeof(session->url));
-		session->stage = HELLO;
-		pr_link_open(&session->link, url, all->work->tls, NULL);
+		session_connect(session, HELLO);
 		session_call(session, "hello", &all->work->hello);
 	}
 	unwanted = unwanted || strcmp(url, session->url) != 0;
 	if (session->stage == WORKING && !session_send_polls(session) && unwanted) {
 		session_say_bye(session, NULL);
 	}
-	if (session->link.broken != NULL || (session->stage == HELLO && unwanted)) {
+	if (session->link.broken != NULL || (session->stage <= HELLO && unwanted)) {
 		session_close(session, session->link.broken);
 	} else if (session->due_ms <= all->now_ms) {
 		session_close(session, "no response from the node for 5 s");
@@ -378,12 +463,14 @@ static uint64_t session_tend(struct session *session)
 /* Polls once and handles what is ready. Returns false if the process should exit. */
 static bool sessions_step(struct sessions *all, int signals)
 {
-	struct pollfd wishes[TR_ADDRESSES_MAX + 1];
-	const uint32_t count = all->addresses->count;
+	struct pollfd wishes[SESSIONS_MAX + 1];
+	sessions_search(all);
+	const uint32_t count = sessions_count(all);
 	uint64_t next_ms = all->leave_ms != 0 ? all->leave_ms : all->now_ms + TR_STEP_MS;
+	next_ms = all->probe_ms > all->now_ms && all->probe_ms < next_ms ? all->probe_ms : next_ms;
 	bool open = false, serving = false;
 	for (uint32_t i = 0; i < count; i++) {
-		struct session *session = &all->at[i];
+		struct session *session = sessions_get(all, i);
 		uint64_t due_ms = session_tend(session);
 		next_ms = due_ms < next_ms ? due_ms : next_ms;
 		open = open || session->stage != CLOSED;
@@ -407,8 +494,8 @@ static bool sessions_step(struct sessions *all, int signals)
 		sessions_leave(all);
 	}
 	for (uint32_t i = 0; i < count; i++) {
-		if (all->at[i].stage != CLOSED) {
-			session_listen(&all->at[i], wishes[i].revents);
+		if (sessions_get(all, i)->stage != CLOSED) {
+			session_listen(sessions_get(all, i), wishes[i].revents);
 		}
 	}
 	return true;
@@ -424,8 +511,8 @@ int tr_sessions_run(const struct tr_work *work)
 	all.ca_file = work->ca_file;
 	all.addresses = &work->shared->addresses;
 	all.now_ms = rt_clock_now_ms();
-	for (uint32_t i = 0; i < TR_ADDRESSES_MAX; i++) {
-		all.at[i] = (struct session){.all = &all, .index = i};
+	for (uint32_t i = 0; i < SESSIONS_MAX; i++) {
+		all.at[i] = (struct session){.all = &all, .index = i, .address = i};
 	}
 	(void)tr_buffer_reserve(&all.payload, PIECE_BYTES + 5 * TR_FIELD_HEAD);
 	tr_turns_init(&all.turns, work->registry, work->memory_bytes);

@@ -25,6 +25,7 @@ _STAY_SECONDS, _DRAIN_SECONDS = .5, 300
 _parse_turns = wire.parser([0, wire.MANY, wire.MANY, wire.MANY, 0])
 _CALL_ID = wire.number(1, 1)
 _HELLO, _WORK, _BYE = (wire.number(8, wire.WORK) + wire.text(4, name) for name in ("hello", "work", "bye"))
+_PRESENCE = wire.number(8, wire.CLUSTER) + wire.text(4, "presence")
 _OF_RELEASES = frozenset("language defined code label source evolve_code upcast_code default_json format item key "
                          "choices tuple constants".split())
 
@@ -71,6 +72,8 @@ class Sessions:
         self._count = itertools.count()
         self._tasks: dict[Address, asyncio.Task[None]] = {}
         self._named: dict[Address, int] = {}  # the cluster, as a node last told it
+        self._listed: set[int] = set()  # the numbers of those nodes, also of the ones without a usable address
+        self._searches: set[asyncio.Task[None]] = set()  # `_search`, and the sessions that it has opened
         self._open: set[int] = set()  # numbers of nodes
         self._failure: asyncio.Future[None] = asyncio.get_running_loop().create_future()
 
@@ -83,10 +86,11 @@ class Sessions:
         SERVING.append(loop := asyncio.get_running_loop())
         try:
             self._spread()
+            self._searches.update(asyncio.create_task(self._search(to)) for to in self._seeds)
             await self._failure
         finally:
             SERVING.remove(loop)
-            await cancel(*self._tasks.values())
+            await cancel(*self._tasks.values(), *self._searches)
 
     async def drain(self, grace: float | None) -> None:
         """Waits while the nodes move this worker's busy entities to other workers."""
@@ -100,10 +104,14 @@ class Sessions:
                 self._tasks[to] = asyncio.create_task(self._attend(to))
 
     def _learn(self, nodes: list[bytes]) -> None:
-        self._named = {}
-        for node, url in (wire.parse(one, [0, b""]) for one in nodes):
+        members = [wire.parse(one, [0, b""]) for one in nodes]
+        self._named, self._listed = {}, {node for node, _ in members}
+        urls = [url for _, url in members]
+        for node, url in members:
             try:
-                self._named[self._credentials.follow(address(url.decode()))] = node
+                to = self._credentials.follow(address(url.decode()))
+                if to not in self._seeds or urls.count(url) == 1:  # Else the nodes advertise their load balancer.
+                    self._named[to] = node
             except ValueError as error:
                 if node not in self._open:
                     log.warning("node %d cannot be reached: %s", node, error)
@@ -137,6 +145,33 @@ class Sessions:
             await asyncio.sleep(pause(tries))
             tries += 1
         del self._tasks[to]
+
+    async def _search(self, to: Address) -> None:
+        """Looks for the nodes without a session behind a given address, which may be that of a load balancer."""
+        for tries in itertools.count():
+            await asyncio.sleep(pause(tries))
+            if self._open and self._listed - self._open and to not in self._named:
+                probed = asyncio.Event()
+                self._searches.add(task := asyncio.create_task(self._probe(to, probed)))
+                task.add_done_callback(self._searches.discard)
+                await probed.wait()
+
+    async def _probe(self, to: Address, probed: asyncio.Event) -> None:
+        """Opens one connection, and serves its node if that has no session. Sets `probed` once that is decided."""
+        try:
+            with contextlib.closing(await Link.open(to, _SECONDS, self._credentials)) as link:
+                presence = await link.converse(_call(_message(_PRESENCE, b"")), _SECONDS)
+                if wire.parse(presence, [b"", 0])[1] in self._listed - self._open:
+                    welcome = await self._greet(link)
+                    probed.set()
+                    await self._serve(link, to, *welcome)
+        except (OSError, Unauthenticated, Forbidden) as error:
+            log.log(logging.WARNING if probed.is_set() else logging.DEBUG, "%s: %s; retrying", to.url, error)
+        except Exception as error:
+            if not self._failure.done():
+                self._failure.set_exception(error)
+        finally:
+            probed.set()
 
     def _shut_out(self, to: Address, error: Error) -> None:
         self._shut.add(to)

@@ -4,7 +4,7 @@ import type { Credentials } from "./credentials.js";
 import { BadRequest } from "./errors.js";
 import type { Hello } from "./hello.js";
 import type { Address } from "./options.js";
-import { Writer } from "./protobuf.js";
+import { Reader, Writer } from "./protobuf.js";
 import type { Member, Taker } from "./turns.js";
 import { pause } from "./wait.js";
 import { Code, EMPTY, Kind } from "./wire.js";
@@ -35,6 +35,13 @@ export class Session {
 
   get isUntrusted(): boolean {
     return this.#connection.isUntrusted;
+  }
+
+  /** Returns the number of the node, without opening a session. */
+  async identify(): Promise<number> {
+    const presence = new Reader(await this.#call("presence", EMPTY, Kind.cluster));
+    while (presence.next()) if (presence.field === 2) return presence.number;
+    return 0;
   }
 
   /** Returns the number of the node. */
@@ -115,10 +122,10 @@ export class Session {
       .done();
   }
 
-  async #call(name: string, payload: string | Buffer): Promise<Buffer> {
+  async #call(name: string, payload: string | Buffer, kind = Kind.work): Promise<Buffer> {
     for (;;) {
       const answer = await this.#connection.call({
-        kind: Kind.work,
+        kind,
         name,
         payload,
         binary: typeof payload !== "string",

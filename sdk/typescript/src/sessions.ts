@@ -61,6 +61,7 @@ export class Sessions {
 
   async run(): Promise<void> {
     for (const address of this.setup.seeds) this.#link(address, undefined, () => true);
+    if (this.setup.discovers) await Promise.all(this.setup.seeds.map((address) => this.#search(address)));
     while (this.#links.size > 0) await Promise.all(this.#links.values());
   }
 
@@ -99,9 +100,40 @@ export class Sessions {
   /** False if the link's node has a session at another address or has left, unless a new node has this address. */
   #isNeeded({ node, address }: Link): boolean {
     if (node === undefined || this.#live.size === 0) return true;
+    if (this.setup.seeds.includes(address)) return this.#isMissing(node) || this.#isMissing(this.#ownerOf(address));
     return this.#members.some(
       (member) => !this.#live.has(member.node) && (member.node === node || member.url === address.url),
     );
+  }
+
+  #isMissing(node: number | undefined): boolean {
+    return this.#members.some((member) => member.node === node && !this.#live.has(node));
+  }
+
+  /** Returns the node that advertises the address, unless several do. */
+  #ownerOf({ url }: Address): number | undefined {
+    const owners = this.#members.filter((member) => member.url === url);
+    return owners.length === 1 ? owners[0].node : undefined;
+  }
+
+  /** Looks for the nodes without a session behind a given address, which may be that of a load balancer. */
+  async #search(address: Address): Promise<void> {
+    const { credentials, newTaker, signal } = this.setup;
+    const found = new Set<Promise<void>>();
+    for (let tries = 0; !signal.aborted; await pause(backoffMs(tries++), signal)) {
+      if (!this.isServing || !this.#members.some(({ node }) => !this.#live.has(node))) continue;
+      if (this.#ownerOf(address) !== undefined) continue;
+      const session = new Session(address, credentials, newTaker());
+      const unlisten = onAbort(signal, () => void session.end());
+      const node = await session.identify().catch(() => undefined);
+      unlisten();
+      if (this.#isMissing(node)) {
+        const link = { address, node, failures: 0, logged: "" };
+        const serving: Promise<void> = this.#serve(link, session).finally(() => found.delete(serving));
+        found.add(serving);
+      } else await session.end();
+    }
+    await Promise.all(found);
   }
 
   #shutOut({ address }: Link, error: unknown): void {
@@ -109,9 +141,9 @@ export class Sessions {
     if (this.setup.seeds.every(({ url }) => this.#shut.has(url))) this.setup.fail(error);
   }
 
-  async #serve(link: Link): Promise<void> {
+  async #serve(link: Link, connected?: Session): Promise<void> {
     const { credentials, hello, served, newTaker, log, signal, fail } = this.setup;
-    const session = new Session(link.address, credentials, newTaker());
+    const session = connected ?? new Session(link.address, credentials, newTaker());
     const { tokenVersion } = credentials;
     const unlisten = onAbort(signal, () => void session.drain(this.setup.drainMs));
     try {
