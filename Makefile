@@ -17,7 +17,7 @@
 #
 # The long forms of what test-full does, and the rest:
 #   make chaos      kill -9, partitions, power cuts, damaged disks
-#   make conformance  every kind of change to an application, as deploy and as rollback
+#   make conformance  the protocol of workers, and every kind of change as deploy and as rollback
 #   make sim        groups and whole clusters in one thread, from seeds: SEEDS=n SEED=s JOBS=n
 #   make campaign-build  the cluster simulator at its fastest, into build/campaign
 #   make explore    every order of events in small groups of the real core, DEPTH=n

@@ -12,7 +12,7 @@ $(CHAOS_RUNS:%=chaos-%): chaos-%:
 	$(Q)$(MAKE) --no-print-directory V=release tools typescript
 	$(Q)$(CHAOS_PY)/$*.py $(CHAOS_ROUNDS)
 
-# The deploy matrix. CONFORMANCE="--language python 'field-*' -v" goes to tests/conformance/run.py.
+# The conformance suite. CONFORMANCE="--language python 'field-*' -v" goes to tests/conformance/run.py.
 .PHONY: conformance
 conformance:
 	$(Q)$(MAKE) --no-print-directory V=release all typescript

@@ -7,10 +7,17 @@ import signal
 import subprocess
 import sys
 from pathlib import Path
+from typing import NamedTuple
 
 
 class Failure(Exception):
     """A row cannot go on. The first argument is for the table, the second explains it."""
+
+
+class Program(NamedTuple):
+    files: dict[str, str]
+    build: str
+    start: str
 
 
 class Language:
@@ -23,6 +30,11 @@ class Language:
         replay = manifest.get("replay", {"sources": [], "start": ""})
         self.replay_start = replay["start"]
         self.replay_sources = {name: (directory / name).read_text() for name in replay["sources"]}
+        self.lacks: list[str] = manifest.get("lacks", [])
+        self.protocol: Program | None = None
+        if protocol := manifest.get("protocol"):
+            self.protocol = Program({name: (directory / name).read_text() for name in protocol["sources"]},
+                                    protocol.get("build", self.build), protocol.get("start", self.start))
         _, *parts = re.split(r"^== (.*)\n", (directory / "changes.txt").read_text(), flags=re.M)
         self._sections = dict(zip(parts[::2], parts[1::2]))
 
@@ -53,18 +65,31 @@ class Language:
                 sources.update({name: source.replace(text(old), text(new)) for name, source in sources.items()})
 
 
+def is_installation(tree: Path) -> bool:
+    return (tree / "bin/trouped").exists()
+
+
+def binary(tree: Path, name: str) -> str:
+    return str(tree / "bin" / name if is_installation(tree) else tree / "build/release/cmd" / name / name)
+
+
 def environment(tree: Path, scratch: Path) -> dict[str, str]:
-    """For builds and workers that use the programs and packages of a built checkout."""
+    """For builds and workers that use the programs and packages of a built checkout or an installation."""
     env = {name: value for name, value in os.environ.items()
            if not name.startswith("TROUPE") and name != "PYTHONDONTWRITEBYTECODE"}
-    return {**env, "TROUPE": str(tree / "build/release/cmd/troupe/troupe"), "TROUPE_TREE": str(tree),
+    if is_installation(tree):
+        include, modules = tree / "include", Path(env.get("NODE_MODULES", "node_modules")).resolve()
+    else:
+        include, modules = tree / "proto/include", tree / "build/typescript/node_modules"
+    env.update(TROUPE_INCLUDE=str(include), NODE_MODULES=str(modules))
+    return {**env, "TROUPE": binary(tree, "troupe"), "TROUPE_TREE": str(tree),
             "PYTHON": sys.executable, "PYTHONPYCACHEPREFIX": str(scratch / "pycache"), "TROUPE_CONTEXT": "none"}
 
 
 class Release:
     """The sources of one release in a directory of their own, built."""
 
-    def __init__(self, language: Language, sources: dict[str, str], name: str, scratch: Path,
+    def __init__(self, language: Language | Program, sources: dict[str, str], name: str, scratch: Path,
                  env: dict[str, str]) -> None:
         self.language, self.name, self.directory = language, name, scratch / name
         self.env = {**env, "RELEASE": name}
@@ -80,13 +105,13 @@ class Release:
 class Worker:
     """A process of a release."""
 
-    def __init__(self, release: Release, name: str, serve: str) -> None:
+    def __init__(self, release: Release, name: str, serve: str, env: dict[str, str] | None = None) -> None:
         self.release, self.name, self.serve = release, name, serve
         self._log = release.directory / f"{name}.log"
         with self._log.open("w") as log:
             self._process = subprocess.Popen(
                 release.language.start, shell=True, cwd=release.directory, stdin=subprocess.DEVNULL, stdout=log,
-                stderr=log, env={**release.env, "WORKER": name, "SERVE": serve})
+                stderr=log, env={**release.env, "WORKER": name, "SERVE": serve, **(env or {})})
 
     def ended(self) -> bool:
         return self._process.poll() is not None

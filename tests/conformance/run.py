@@ -1,8 +1,9 @@
 #!/usr/bin/env python3
-"""The deploy matrix: every kind of change as rolling deploy and as rollback, under load, with workers killed.
+"""The conformance suite: the protocol of workers, and every kind of change as rolling deploy and as rollback.
 
     run.py                                   all rows in all languages
     run.py --language python 'field-*' -v    some rows, with their messages
+    run.py protocol                          the protocol rows; "deploys" gives the others
     run.py --language ~/troupe-go/shop       a language of your own: README.md
 """
 import argparse
@@ -19,12 +20,22 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
+sys.dont_write_bytecode = True
+# An installation has the modules that the suite needs from these directories beside this file.
 sys.path += [str(HERE.parent / "client"), str(HERE.parent / "integration")]
+import aggregate_rows  # noqa: E402
+import cluster_rows  # noqa: E402
+import consumer_rows  # noqa: E402
+import value_rows  # noqa: E402
 from changes import CHANGES, PLANTED, Change  # noqa: E402
 from deploy import Deploy, Setup  # noqa: E402
-from language import Language, environment  # noqa: E402
+from language import Language, binary, environment  # noqa: E402
 from replay import Replay  # noqa: E402
+from testbed import Row, Testbed  # noqa: E402
 
+Played = Deploy | Replay | Testbed
+TREE = HERE.parents[1 if HERE.parent.name == "tests" else 2]  # An installation has share/troupe/conformance.
+PROTOCOL = [*value_rows.ROWS, *aggregate_rows.ROWS, *consumer_rows.ROWS, *cluster_rows.ROWS, *cluster_rows.LONG_ROWS]
 PLANTED_SECONDS = 6  # What a planted fault loses never comes, so a slow machine changes nothing.
 EVICTED = Change("evicted", "right", "right")  # This row deploys nothing; replay.py plays it.
 WIDTH = 22
@@ -34,8 +45,9 @@ def arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("rows", nargs="*", default=["*"], metavar="ROW", help="names or patterns (default: all)")
     parser.add_argument("--language", action="append", metavar="NAME|DIR", help="repeat for more (default: all here)")
-    parser.add_argument("--release", type=Path, default=HERE.parents[1], metavar="TREE",
-                        help="a built checkout whose node and packages are tested (default: this one)")
+    parser.add_argument("--release", type=Path, default=TREE, metavar="TREE",
+                        help="the built checkout or the installation to test (default: this one)")
+    parser.add_argument("--short", action="store_true", help="leave out the rows that kill each node in turn")
     parser.add_argument("--jobs", type=int, default=6 * (os.cpu_count() or 2), help="rows at once (default: 6 a core)")
     parser.add_argument("--seconds", type=float, default=60, help="to wait for anything (default: 60)")
     parser.add_argument("--seed", type=int, default=random.randrange(10**6), help="of the amounts")
@@ -44,25 +56,39 @@ def arguments() -> argparse.Namespace:
     return parser.parse_args()
 
 
-def applies(change: Change, language: Language) -> bool:
+def selected(change: Change | Row, args: argparse.Namespace) -> bool:
+    if args.short and change in cluster_rows.LONG_ROWS:
+        return False
+    group = "protocol" if isinstance(change, Row) else "deploys"
+    return group in args.rows or any(fnmatch.fnmatch(change.name, row) for row in args.rows)
+
+
+def planted(change: Change | Row) -> str:
+    """Returns what the oracle must find, if the row runs a faulty program."""
+    return change.finds if isinstance(change, Change) else ""
+
+
+def applies(change: Change | Row, language: Language) -> bool:
+    if isinstance(change, Row):
+        return language.protocol is not None and change.needs not in language.lacks
     if change is EVICTED:
         return bool(language.replay_start)
     return not language.skips(change.name) and (not change.finds or language.has(change.name))
 
 
-def passed(change: Change, deploy: Deploy | Replay) -> bool:
-    if change.finds:
-        return deploy.counts[change.finds] > 0
-    return len(deploy.cells) == 2 and all(cell.passed for cell in deploy.cells)
+def passed(change: Change | Row, deploy: Played) -> bool:
+    if fault := planted(change):
+        return deploy.counts[fault] > 0
+    return len(deploy.cells) == len(deploy.PHASES) and all(cell.passed for cell in deploy.cells)
 
 
-def shown(change: Change, deploy: Deploy | Replay) -> str:
-    if change.finds:
-        return f"found {deploy.counts[change.finds]} {change.finds}" if passed(change, deploy) else "NOT FOUND"
+def shown(change: Change | Row, deploy: Played) -> str:
+    if fault := planted(change):
+        return f"found {deploy.counts[fault]} {fault}" if passed(change, deploy) else "NOT FOUND"
     return " / ".join(cell.outcome if cell.passed else cell.outcome.upper() for cell in deploy.cells)
 
 
-def explain(title: str, deploy: Deploy | Replay) -> None:
+def explain(title: str, deploy: Played) -> None:
     lines = [title]
     for phase, cell in zip(deploy.PHASES, deploy.cells):
         lines += [f"  {phase}: {cell.outcome}", *(f"    {line}" for line in cell.message.strip().splitlines()[-12:])]
@@ -77,27 +103,28 @@ def main() -> int:
         if not (directory / "language.json").exists():
             sys.exit(f"{directory} has no language.json; give a name from {HERE}, or an absolute path")
     languages = [Language(directory) for directory in directories]
-    changes = [change for change in [*CHANGES, *PLANTED, EVICTED]
-               if any(fnmatch.fnmatch(change.name, row) for row in args.rows)]
+    rows: list[Change | Row] = [*CHANGES, *PLANTED, EVICTED, *PROTOCOL]
+    changes = [change for change in rows if selected(change, args)]
     if not changes:
-        sys.exit(f"no row is called {' or '.join(args.rows)}; the rows are in {HERE / 'changes.py'}")
+        sys.exit(f"no row is called {' or '.join(args.rows)}; see changes.py and README.md in {HERE}")
     pairs = [(change, language) for change in changes for language in languages if applies(change, language)]
     for change, language in pairs:
-        if change is not EVICTED and not language.has(change.name):
+        if isinstance(change, Change) and change is not EVICTED and not language.has(change.name):
             sys.exit(f'{language.name}/changes.txt lacks "== {change.name} after"; write it, or "skip" and a reason')
-    os.environ["TROUPED"] = str(args.release.resolve() / "build/release/cmd/trouped/trouped")
+    os.environ["TROUPED"] = binary(args.release.resolve(), "trouped")
     if not os.path.exists(os.environ["TROUPED"]):
         sys.exit(f"{os.environ['TROUPED']} is missing: run make all typescript in {args.release}")
     scratch = Path(tempfile.mkdtemp(prefix="troupe-conformance-"))
     setup = Setup(environment(args.release.resolve(), scratch), args.seconds, args.seed, threading.Event())
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
 
-    def play(change: Change, language: Language) -> Deploy | Replay:
+    def play(change: Change | Row, language: Language) -> Played:
         directory = scratch / f"{language.name}-{change.name}"
         directory.mkdir()
-        lost_after = PLANTED_SECONDS if change.finds == "lost" else args.seconds
-        deploy: Deploy | Replay = (Replay(language, directory, setup) if change is EVICTED
-                                   else Deploy(language, change, directory, setup, lost_after))
+        lost_after = PLANTED_SECONDS if planted(change) == "lost" else args.seconds
+        deploy: Played = (Testbed(language, change, directory, setup) if isinstance(change, Row)
+                          else Replay(language, directory, setup) if change is EVICTED
+                          else Deploy(language, change, directory, setup, lost_after))
         deploy.run()
         if passed(change, deploy):
             shutil.rmtree(directory, ignore_errors=True)  # A child of a worker may still be closing its files.
@@ -115,16 +142,19 @@ def main() -> int:
         pool.shutdown(cancel_futures=True)
         if not args.keep:
             shutil.rmtree(scratch, ignore_errors=True)
-    table = [["deploy / rollback", *(language.name for language in languages)]]
+    table = [["row (deploy / rollback)", *(language.name for language in languages)]]
     table += [[change.name, *(shown(change, runs[change, language]) if (change, language) in runs else "-"
                               for language in languages)] for change in changes]
     for name, *cells in table:
         print(f"{name:31}" + " ".join(f"{cell:{WIDTH}}" for cell in cells).rstrip())
+    for language in languages:
+        if not language.protocol and any(isinstance(change, Row) for change in changes):
+            print(f'{language.name} has no protocol program, so those rows did not run; see "protocol" in README.md')
     total: collections.Counter[str] = collections.Counter()
     failed = 0
     for (change, _), deploy in runs.items():
         failed += not passed(change, deploy)
-        total += collections.Counter() if change.finds else deploy.counts
+        total += collections.Counter() if planted(change) else deploy.counts
     if args.keep:
         print(f"the rows that failed are in {scratch}")
     print(f"{total['commands']} commands: {total['lost']} lost, {total['doubled']} doubled, "

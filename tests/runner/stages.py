@@ -270,9 +270,9 @@ def stage_chaos(driver):
 
 
 def stage_conformance(driver):
-    """The deploy matrix; a case is a row in one language."""
+    """The conformance suite; a case is a row in one language."""
     driver.build("typescript")
-    return driver.script("tests/conformance/run.py", 1500)
+    return driver.script("tests/conformance/run.py", 1500, "--short")
 
 
 def stage_spin(driver):
@@ -317,7 +317,7 @@ STAGES = {
     "asan": (stage_asan, "unit tests, address and undefined behaviour sanitizers"),
     "tsan": (stage_tsan, "threaded parts, thread sanitizer"),
     "compat": (stage_compat, "stores, programs and responses of earlier releases"),
-    "conformance": (stage_conformance, "each kind of change to an application, as deploy and as rollback"),
+    "conformance": (stage_conformance, "the protocol of workers; each kind of change as deploy and as rollback"),
     "spin": (stage_spin, "models of membership change, hand-off, transactions and runs, every state"),
     "mutants": (stage_mutants, "some broken rules of consensus, each seen by its test"),
     "explore": (stage_explore, "every order of events in small groups of the real Raft core"),

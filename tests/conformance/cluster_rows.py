@@ -1,0 +1,65 @@
+"""The protocol rows about how a worker connects: with tokens and TLS, to several nodes, and through one address."""
+from functools import partial
+
+from consumer_rows import await_consumers
+from safe import SafeNode, new_token
+from testbed import Row, Testbed, expect
+
+
+def tokens(bed: Testbed) -> None:
+    bed.start(secure=True)
+    node = bed.nodes[0]
+    assert isinstance(node, SafeNode)
+    bed.send("a", "Deposit", amount=5)
+    bed.send("a", "Transfer", to="b", amount=2)
+    bed.until_equal("the transfer", lambda: bed.notes("a"), ["moved, 3 left"])
+    for what, token in (("an unknown token", new_token()), ("too few permissions", node.token("reader", "status"))):
+        worker = bed.spawn(TROUPE_TOKEN=token)
+        bed.until(f"a worker with {what} exits with an error", worker.failed)
+        expect(f"the log of a worker with {what} says so", "token" in worker.log(), True)
+        expect("the log shows the token", token in worker.log(), False)
+    distrustful = bed.spawn(TROUPE_CA="sha256:" + "0" * 64)
+    bed.until('a worker with another CA logs "not trusted"', lambda: "not trusted" in distrustful.log())
+    bed.await_sessions()
+    worker = bed.workers.pop()
+    node.revoke("worker")
+    bed.until("a worker with a revoked token exits with an error", worker.failed)
+
+
+def failover(bed: Testbed, kills: int, secure: bool = False, advertise: str = "") -> None:
+    """Kills and restarts nodes in turn while transfers are in flight. The first is the one that the worker knew."""
+    wallets, rounds = [f"w{index}" for index in range(12)], 0
+
+    def transfer() -> None:
+        nonlocal rounds
+        rounds += 1
+        for wallet in wallets:
+            bed.send(wallet, "Transfer", to="sink", amount=1)
+
+    def check() -> None:
+        bed.await_sessions()
+        transfer()
+        for wallet in wallets:
+            bed.until_equal(f"the transfers of {wallet}", lambda: bed.notes(wallet),
+                            [f"moved, {99 - done} left" for done in range(rounds)])
+        expect("the balances", bed.balances("sink", *wallets), [rounds * len(wallets)] + [100 - rounds] * len(wallets))
+        if "consumers" not in bed.language.lacks:
+            await_consumers(bed, ["sink", *wallets])
+
+    bed.start(nodes=3, secure=secure, advertise=advertise)
+    for wallet in wallets:
+        bed.send(wallet, "Deposit", amount=100)
+    check()
+    for node in bed.nodes[:kills]:
+        transfer()
+        node.kill9()
+        check()
+        node.start()
+        check()
+    bed.workers[0].terminate(bed.setup.seconds)
+
+
+ROWS = [Row("tokens", tokens), Row("one-address", partial(failover, kills=1, secure=True, advertise="unreachable"))]
+LONG_ROWS = [Row("three-nodes", partial(failover, kills=3)),
+             Row("one-address-each-node", partial(failover, kills=3, advertise="unreachable")),
+             Row("one-address-advertised", partial(failover, kills=3, secure=True, advertise="balancer"))]
