@@ -256,8 +256,16 @@ class Calls:
                 for node in json.loads(answer.payload).get("nodes", []):
                     with contextlib.suppress(ValueError):
                         found += [self.credentials.follow(address(node["rpc"]))] if node["state"] != "left" else []
-                self.nodes = list(dict.fromkeys([*seeds, self._current, *(found if len(found) > 1 else [])]))
+                found = found if len(found) > 1 else []
+                self.nodes = list(dict.fromkeys([*seeds, self._current, *(to for to in found if to in self.nodes)]))
+                await asyncio.gather(*map(self._add_if_reachable, set(found) - set(self.nodes)))
             await asyncio.sleep(5)
+
+    async def _add_if_reachable(self, to: Address) -> None:
+        """Behind a load balancer, the nodes' own addresses may be silent, and each would delay a failover."""
+        with contextlib.suppress(OSError), contextlib.closing(await Link.open(to, 2, self.credentials)) as link:
+            await link.request(_ASK_ROUTE, 2)
+            self.nodes = [*self.nodes, to]
 
     async def call(self, kind: int, body: bytes, timeout: float, *, apart: bool = False, wait: float = 0,
                    json: bool = True, entity: bytes = b"", shard: int | None = None) -> Answer:

@@ -5,6 +5,7 @@ import { BACKWARD_PAGE, CALL, HOLD_MS, checkCallOptions, checkFilters, firstSeqO
 import { payloadOf, rulesOf, withCommandId } from "./calls.js";
 import type { CallOptions, Deletion, EventsOptions, FeedEvent, FeedOptions, ReadOptions } from "./calls.js";
 import type { SendOptions, Sent, StateOptions, TogetherOptions, ViewOptions, WithDeletions } from "./calls.js";
+import { Connection } from "./connection.js";
 import { type CredentialOptions, Credentials } from "./credentials.js";
 import type { EntitiesOptions, EntityPage, EntityPageOptions, ListedEntity } from "./entities.js";
 import { allEntities, pageRequest } from "./entities.js";
@@ -423,12 +424,23 @@ export class Client {
         const nodes = (await this.cluster({ signal })).nodes as { state: string; rpc: string }[];
         const members = nodes.filter(({ state }) => state !== "left" && nodes.length > 1);
         const urls = members.map(({ rpc }) => this.#credentials.follow(rpc, "a node").url);
-        this.#addresses.splice(0, Infinity, ...addressesOf([...new Set([...seeds, ...urls])]));
+        const all = addressesOf([...new Set([...seeds, ...urls])]);
+        const known = new Set(this.#addresses.map(({ url }) => url));
+        this.#addresses.splice(0, Infinity, ...all.filter(({ url }) => known.has(url)));
+        await Promise.all(all.filter(({ url }) => !known.has(url)).map((to) => this.#addIfReachable(to, signal)));
       } catch (error) {
         // The nodes that are known stay, and the calls of the owner say what is wrong.
         if (error instanceof Forbidden) return;
       }
     }
+  }
+
+  /** Behind a load balancer, the nodes' own addresses may be silent, and each would delay a failover. */
+  async #addIfReachable(address: Address, signal: AbortSignal): Promise<void> {
+    const connection = new Connection(address, this.#credentials, 2000, false);
+    await atMost(connection.opened, 5000, signal);
+    if (connection.isOpen) this.#addresses.push(address);
+    connection.close();
   }
 
   /** @internal The answer, if it is OK. */
