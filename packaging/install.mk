@@ -77,7 +77,8 @@ DATA_FILES  := $(filter-out %_test.yml,$(patsubst packaging/%,%,\
 	$(wildcard $(addprefix packaging/,grafana/* prometheus/* container/*.yaml helm/*.* helm/templates/* trouped.conf))))
 # Pages lie beside each other there, so links lose their folder; what they point to comes along.
 DOC_PAGES   := README.md ARCHITECTURE.md CHANGELOG.md CONTRIBUTING.md SECURITY.md $(wildcard docs/*.md)
-DOC_LINKS   := sed -e 's|](docs/|](|g' -e 's,](\.\./\(proto\|sdk/c/queue\)/,](../../troupe/,g' \
+DOC_LINKS   := sed -e 's|](\.\./tests/conformance/|](../../troupe/conformance/|g' \
+	-e 's|](docs/|](|g' -e 's,](\.\./\(proto\|sdk/c/queue\)/,](../../troupe/,g' \
 	-e 's,](\.\./\(actors/access\|packaging\|persistence\)/,](../../troupe/,g' \
 	-e 's,](\.\./\(README\|ARCHITECTURE\|CHANGELOG\|SECURITY\),](\1,g' -e 's,\[\([^]]*\)](\.\./\(tests/[^)]*\)),\1 (\2 in the source),g'
 DOC_FILES   := LICENSE $(wildcard docs/*.png docs/*.svg)
@@ -97,11 +98,7 @@ install: deps-build
 	$(Q)$(INSTALL) -m 644 $(LIBRARIES) "$(DESTDIR)$(LIB_DIR)"
 	$(Q)ln -sf $(LIB_SO) "$(DESTDIR)$(LIB_DIR)/libtroupe.so"
 	$(Q)$(INSTALL) -m 644 proto/include/troupe/*.h $(GEN)/proto/troupe.pb-c.h "$(DESTDIR)$(INCLUDE_DIR)"
-	$(Q)$(INSTALL) -m 644 proto/troupe.proto proto/work.proto proto/consumers.proto proto/runs.proto proto/sweeps.proto proto/inlets.proto \
-	  actors/access/access.proto persistence/record.proto "$(DESTDIR)$(DATA_DIR)"
-	$(Q)sed 's|"proto/troupe.proto"|"troupe.proto"|' sdk/c/queue/queue.proto > \
-	  "$(DESTDIR)$(DATA_DIR)/queue.proto"
-	$(Q)sed 's|"proto/work.proto"|"work.proto"|' proto/timers.proto > "$(DESTDIR)$(DATA_DIR)/timers.proto"
+	$(Q)sh packaging/protocol.sh "$(DESTDIR)$(DATA_DIR)"
 	$(Q)$(foreach file,$(DATA_FILES),$(INSTALL) -D -m 644 packaging/$(file) "$(DESTDIR)$(DATA_DIR)/$(file)" &&) true
 	$(Q)$(foreach page,$(MAN_PAGES),$(INSTALL) -D -m 644 $(page) "$(DESTDIR)$(call man_path,$(page))" &&) true
 	$(Q)$(foreach one,$(COMPLETIONS),$(INSTALL) -D -m 644 $(call completion_source,$(one)) \

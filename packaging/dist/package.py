@@ -35,6 +35,7 @@ def write_archive(sysroot: Sysroot, bundle: Bundle, directory: Path, target: Pat
     write_status(sysroot, bundle.packages, directory)
     shutil.copytree("proto/include", directory / "include")
     shutil.copy(f"build/dist-{sysroot.arch}/gen/proto/troupe.pb-c.h", directory / "include/troupe")
+    output("sh", "packaging/protocol.sh", directory / "share/troupe")
     for page in Path("docs/man").glob("*.[14-8]"):
         section = directory / f"share/man/man{page.suffix[1]}"
         section.mkdir(parents=True, exist_ok=True)

@@ -179,6 +179,18 @@ class Install(unittest.TestCase):
             self.assertTrue(os.path.exists(self.path(name)), name)
         self.assertRegex(run(self.path("bin/troupe"), "--version"), r"\d+\.\d+\.\d+")
 
+    def test_the_conformance_suite_runs_without_the_sources(self) -> None:
+        out = run(sys.executable, "-E", self.path("share/troupe/conformance/run.py"), "--language", "c", "transactions")
+        self.assertIn("1 passed, 0 failed", out)
+
+    def test_the_proto_files_compile_where_they_are(self) -> None:
+        with tempfile.TemporaryDirectory() as out:
+            for path in glob.glob(self.path("share/troupe/*.proto")):
+                run("protoc-c", "--c_out=" + out, "-I", os.path.dirname(path), path)
+                with open(path) as file:
+                    self.assertRegex(file.read(), r'(?s)option go_package.*option java_package = "io\.troupe\.proto')
+            self.assertIn("work.pb-c.h", os.listdir(out))
+
     def test_pages_and_headers_lead_to_what_is_there(self):
         folder = self.path("share/doc/troupe")
         pages = glob.glob("**/*.md", root_dir=folder, recursive=True)

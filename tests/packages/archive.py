@@ -108,6 +108,10 @@ class Archive(unittest.TestCase):
         self.addCleanup(shutil.rmtree, root)
         return Installation(self, root, machine)
 
+    def test_its_conformance_suite_runs(self) -> None:
+        home = self.install(platform.machine()).home
+        self.assertIn("1 passed", run(home + "/share/troupe/conformance/run.py", "--language", "c", "transactions"))
+
     def test_with_nothing_but_glibc_it_runs_and_loads_a_module(self) -> None:
         here = self.install(platform.machine())
         run("protoc-c", "--c_out=" + here.root, "todo.proto", cwd=ROOT + "/docs/tutorial")
