@@ -59,7 +59,7 @@ def failover(bed: Testbed, kills: int, secure: bool = False, advertise: str = ""
     bed.workers[0].terminate(bed.setup.seconds)
 
 
-ROWS = [Row("tokens", tokens), Row("one-address", partial(failover, kills=1, secure=True, advertise="unreachable"))]
-LONG_ROWS = [Row("three-nodes", partial(failover, kills=3)),
-             Row("one-address-each-node", partial(failover, kills=3, advertise="unreachable")),
-             Row("one-address-advertised", partial(failover, kills=3, secure=True, advertise="balancer"))]
+ROWS = [Row("tokens", tokens), Row("one-address", partial(failover, kills=1, secure=True, advertise="unreachable")),
+        Row("three-nodes", partial(failover, kills=3)),
+        Row("one-address-each-node", partial(failover, kills=3, advertise="unreachable")),
+        Row("one-address-advertised", partial(failover, kills=3, secure=True, advertise="balancer"))]

@@ -35,7 +35,8 @@ from testbed import Row, Testbed  # noqa: E402
 
 Played = Deploy | Replay | Testbed
 TREE = HERE.parents[1 if HERE.parent.name == "tests" else 2]  # An installation has share/troupe/conformance.
-PROTOCOL = [*value_rows.ROWS, *aggregate_rows.ROWS, *consumer_rows.ROWS, *cluster_rows.ROWS, *cluster_rows.LONG_ROWS]
+PROTOCOL = [*value_rows.ROWS, *aggregate_rows.ROWS, *consumer_rows.ROWS, *cluster_rows.ROWS]
+NOT_SHORT = {"timers", "consumers", "tokens", "three-nodes", "one-address-each-node", "one-address-advertised"}
 PLANTED_SECONDS = 6  # What a planted fault loses never comes, so a slow machine changes nothing.
 EVICTED = Change("evicted", "right", "right")  # This row deploys nothing; replay.py plays it.
 WIDTH = 22
@@ -47,7 +48,7 @@ def arguments() -> argparse.Namespace:
     parser.add_argument("--language", action="append", metavar="NAME|DIR", help="repeat for more (default: all here)")
     parser.add_argument("--release", type=Path, default=TREE, metavar="TREE",
                         help="the built checkout or the installation to test (default: this one)")
-    parser.add_argument("--short", action="store_true", help="leave out the rows that kill each node in turn")
+    parser.add_argument("--short", action="store_true", help="leave out some protocol rows, as CI does")
     parser.add_argument("--jobs", type=int, default=6 * (os.cpu_count() or 2), help="rows at once (default: 6 a core)")
     parser.add_argument("--seconds", type=float, default=60, help="to wait for anything (default: 60)")
     parser.add_argument("--seed", type=int, default=random.randrange(10**6), help="of the amounts")
@@ -57,7 +58,7 @@ def arguments() -> argparse.Namespace:
 
 
 def selected(change: Change | Row, args: argparse.Namespace) -> bool:
-    if args.short and change in cluster_rows.LONG_ROWS:
+    if args.short and change.name in NOT_SHORT:
         return False
     group = "protocol" if isinstance(change, Row) else "deploys"
     return group in args.rows or any(fnmatch.fnmatch(change.name, row) for row in args.rows)
