@@ -43,7 +43,9 @@ export class Bookkeeping {
   }
 
   #exists(db: Statements, table: string): Promise<boolean> {
-    const list = this.isSqlite ? "sqlite_master WHERE name" : "pg_tables WHERE schemaname = current_schema() AND tablename";
+    const list = this.isSqlite
+      ? "sqlite_master WHERE name"
+      : "pg_tables WHERE schemaname = current_schema() AND tablename";
     return db.has(`SELECT 1 FROM ${list} = 'troupe_${table}'`);
   }
 
@@ -124,7 +126,10 @@ export class Bookkeeping {
       newest.tables.length > 0 && mine.tables.length > 0
         ? newest.tables.some((table) => mine.tables.includes(table))
         : !newest.source || !mine.source || newest.source === mine.source;
-    if (newest.version === mine.version && !(isSame && [newest.tag, newest.types].join() === [mine.tag, mine.types].join()))
+    if (
+      newest.version === mine.version &&
+      !(isSame && [newest.tag, newest.types].join() === [mine.tag, mine.types].join())
+    )
       throw new BadRequest(`projection ${name}: in this database the name belongs to another one, of ${newest.source}`);
     await this.run("write", (db) => db.rows(SAVE, `rebuild:${name}`, JSON.stringify(mine)));
   }

@@ -28,8 +28,14 @@ type Plan = { generation: number; problem: string; createdMs?: number; writer?: 
   Record<"database" | "cluster" | "source", string> & Record<"rebuilding" | "outdated" | "foreign", boolean>
 >;
 /** A response of the node. Each task gets only some of the members. */
-type Done = { log: string[][]; plans: Plan[]; watch: Script; script?: Script; writer?: TableWriter; memory?: object } &
-  Partial<Record<"cluster" | "replayer" | "error" | "id" | "note", string>> &
+type Done = {
+  log: string[][];
+  plans: Plan[];
+  watch: Script;
+  script?: Script;
+  writer?: TableWriter;
+  memory?: object;
+} & Partial<Record<"cluster" | "replayer" | "error" | "id" | "note", string>> &
   Partial<Record<"fatal" | "busy" | "replaced" | "owned" | "again", boolean>>;
 
 /** The node does not take the call. A session shows that in the cluster, or ends the worker if its token is bad. */
@@ -72,7 +78,11 @@ class Writing extends Consumer {
   async end(): Promise<void> {
     this.#ending.abort();
     await this.#running;
-    if (this.plan.rebuilding) await this.#tables.close().then(() => this.runner.do("sweep", [])).catch(() => undefined);
+    if (this.plan.rebuilding)
+      await this.#tables
+        .close()
+        .then(() => this.runner.do("sweep", []))
+        .catch(() => undefined);
   }
 
   /** The position, or the problem that keeps this worker from writing. */
@@ -99,7 +109,15 @@ class Writing extends Consumer {
 
   protected async describe(): Promise<Writer> {
     const { projection, code } = this.runner;
-    const { version, tag, source, database, generation, createdMs = 0, ...plan } = { ...projection.claim, ...this.plan };
+    const {
+      version,
+      tag,
+      source,
+      database,
+      generation,
+      createdMs = 0,
+      ...plan
+    } = { ...projection.claim, ...this.plan };
     const { start, causeWaitMs = 5000, onError, forget, changed } = projection.options;
     if (!plan.problem && (await this.runner.ask({ task: "identify" }, this.#ending.signal)).cluster !== plan.cluster) {
       this.runner.wake();
@@ -238,11 +256,19 @@ export class Runner {
 
   /** Runs the node's scripts for a task, and returns its last response. A claim is finished even if the worker ends. */
   async do(task: string, sessions: Writing[], more: Record<string, unknown> = {}): Promise<Done> {
-    const { name, claim, own, options: { tables = [] } } = this.projection;
+    const {
+      name,
+      claim,
+      own,
+      options: { tables = [] },
+    } = this.projection;
     const isSqlite = this.bookkeeping.isSqlite ?? (await this.bookkeeping.run("read", () => this.bookkeeping.isSqlite));
     const [words, hasSetup, hasReset] = [['"create"', '"drop"', '"tables"'], !!own.setup, !!own.reset];
     const projection = { name, consumer: name, claim, tables, words, hasSetup, hasReset, versionColumn: true };
-    for (const { plan: { rebuilding, cluster, generation }, facts } of sessions) {
+    for (const {
+      plan: { rebuilding, cluster, generation },
+      facts,
+    } of sessions) {
       more[rebuilding ? "next" : "live"] = { cluster, generation, ...facts };
       if (task === "look") facts.caughtUp = false;
     }

@@ -54,7 +54,19 @@ export interface ProjectionOptions {
   changed?: (notice: Changed, context: Envelope & ProjectionTools) => unknown;
 }
 
-const OPTIONS = ["create", "drop", "tables", "version", "onError", "start", "parallel", "tag", "causeWaitMs", "forget", "changed"];
+const OPTIONS = [
+  "create",
+  "drop",
+  "tables",
+  "version",
+  "onError",
+  "start",
+  "parallel",
+  "tag",
+  "causeWaitMs",
+  "forget",
+  "changed",
+];
 const DROP = /\b(DROP\s+(?:TABLE|VIEW|INDEX|TRIGGER|TYPE|SEQUENCE|FUNCTION)\s+)(?!\s|IF\b|CONCURRENTLY\b)/gi;
 const CREATED = /\bCREATE\s+(?:\w+\s+)?TABLE\s+(?:IF\s+NOT\s+EXISTS\s+)?(?:\S+?\.)?["`[]?(\w+)/gi;
 

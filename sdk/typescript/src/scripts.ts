@@ -67,6 +67,8 @@ export async function runScript(database: Database, script: Script, own: Own): P
   const { file } = database;
   if (!file || !script.attaches) return database.transaction(script.writes ? "write" : "read", body);
   const around = (outside: Transaction, run: () => Promise<string[][][]>) =>
-    runSteps(outside, script.before).then(run).finally(() => runSteps(outside, script.after));
+    runSteps(outside, script.before)
+      .then(run)
+      .finally(() => runSteps(outside, script.after));
   return inTurn(script.attaches, () => file.surrounded(around, body));
 }

@@ -94,7 +94,12 @@ export async function fill(bookkeeping: Bookkeeping, events: RawEvent[]): Promis
   const { name, claim, own, options } = bookkeeping.projection;
   const { position, version, state } = await bookkeeping.read();
   if (position || state.next) return false;
-  const reset = own.reset || options.tables?.map((table) => `DELETE FROM "${table}"`).reverse().join(";");
+  const reset =
+    own.reset ||
+    options.tables
+      ?.map((table) => `DELETE FROM "${table}"`)
+      .reverse()
+      .join(";");
   if (position === "" && version < claim.version && reset) {
     const forget = "DELETE FROM troupe_positions WHERE name = ?";
     await bookkeeping.run("write", (db) => db.script(reset).then(() => db.rows(forget, name)));
@@ -188,7 +193,10 @@ export class Tables {
       const text = parkedText(delivery.events[event], error, attempts);
       await db.rows(this.sql.park, shard, offset, index, text);
     }
-    await this.#dropParkedOf(db, delivery.events.filter(({ envelope }) => isNotice(envelope)));
+    await this.#dropParkedOf(
+      db,
+      delivery.events.filter(({ envelope }) => isNotice(envelope)),
+    );
     await db.rows(this.sql.store, moved(position, delivery));
     return this.#count(db);
   }
@@ -197,7 +205,10 @@ export class Tables {
   async #dropParkedOf(db: Statements, notices: RawEvent[]): Promise<void> {
     if (notices.length === 0) return;
     const [ends, changed] = [new Map<string, number>(), new Set<string>()];
-    for (const { envelope: { type, id, name, offset }, payload } of notices) {
+    for (const {
+      envelope: { type, id, name, offset },
+      payload,
+    } of notices) {
       if (name === DELETED) ends.set(`${type}/${id}`, offset);
       else for (const seq of (JSON.parse(payload) as Changed).seqs) changed.add(`${seq} ${type}/${id}`);
     }

@@ -206,21 +206,21 @@ test("options and parameters that would be misread are refused", async () => {
 });
 
 test("a rebuild ends the one that another cluster has left", async () => {
-  const view = journal("left").into(database);
-  await working([counter("left"), view], async () => {
-    await view.reached(await add("left", 1));
-    await view.reached(await add("left", 2));
+  const view = journal("orphan").into(database);
+  await working([counter("orphan"), view], async () => {
+    await view.reached(await add("orphan", 1));
+    await view.reached(await add("orphan", 2));
   });
-  const [{ state }] = (await view.sql`SELECT state FROM troupe_projections WHERE name = 'left'`) as [{ state: string }];
+  const [{ state }] = (await view.sql`SELECT state FROM troupe_projections WHERE name = 'orphan'`) as [{ state: string }];
   const known = JSON.parse(state) as { live: object; last: number };
   const next = { ...known.live, generation: known.last + 1, place: null, awaited: false };
   const changed = JSON.stringify({ ...known, cluster: "ff", last: next.generation, next });
-  await script(`UPDATE troupe_projections SET state = '${changed}' WHERE name = 'left'`);
-  await working([counter("left"), view], async (logged) => {
+  await script(`UPDATE troupe_projections SET state = '${changed}' WHERE name = 'orphan'`);
+  await working([counter("orphan"), view], async (logged) => {
     await logged(/its tables belong to the cluster ff/);
-    await until(async () => (await verb("status", "left")).includes('"another history"'));
-    await verb("rebuild", "left");
-    await view.reached(await add("left", 3));
+    await until(async () => (await verb("status", "orphan")).includes('"another history"'));
+    await verb("rebuild", "orphan");
+    await view.reached(await add("orphan", 3));
     assert.deepEqual(await rows(view), [1, 2, 3]);
   });
 });
