@@ -23,6 +23,8 @@ interop: sdk interop-metrics interop-kafka interop-history interop-bucket intero
 	$(Q)python3 tests/interop/express.py
 	$(Q)$(PYTHON) tests/interop/missed_changes.py
 	$(Q)$(PYTHON) tests/interop/pekko_import.py
+	$(Q)$(MAKE) --no-print-directory java
+	$(Q)$(PYTHON) tests/interop/pekko_cart.py
 
 # Backups against a real S3 server. WEED=program uses that SeaweedFS instead of conda-forge's.
 WEED ?= $(CURDIR)/$(INTEROP)/seaweedfs/bin/weed
