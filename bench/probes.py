@@ -16,6 +16,7 @@ from typing import Any
 import cold
 import hosts
 import join
+import jvm
 import saga
 import scale
 import size
@@ -183,6 +184,9 @@ class Probes:
         data = os.path.join(self.folder, "saga-" + rest)
         if rest == "1":
             return self._server("saga", lambda: saga.Shop(data, self.build, 1)).round(saga.ORDERS)
+        if rest == "java":
+            shop = self._server("saga.java", lambda: saga.Shop(data, self.build, 1, program=jvm.command("Checkout")))
+            return shop.round(saga.ORDERS)
         if rest.isdigit():
             return self._next_of("saga." + rest, lambda: saga.rounds(data, self.build, int(rest), ROUNDS))
         if rest == "fastest":
@@ -196,6 +200,9 @@ class Probes:
     def _workers(self, rest: str) -> dict[str, float]:
         """python.256: who serves the accounts, and so many callers."""
         kind, _, callers = rest.partition(".")
+        if kind == "teller":
+            teller = self._server(kind, lambda: jvm.Teller(os.path.join(self.folder, kind), self.build))
+            return teller.run(256, self.seconds)
         if kind == "more":
             return worker_states.more(os.path.join(self.folder, kind), self.build)
         if not callers:
@@ -226,7 +233,8 @@ class Probes:
         return self._server(name, lambda: Pair(os.path.join(self.folder, name), rest, self.build)).run(self.seconds)
 
     def _pekko(self, rest: str) -> dict[str, float]:
-        return self._server("pekko", lambda: Pekko(self.folder)).run(int(rest), self.seconds)
+        pekko = self._server("pekko", lambda: Pekko(self.folder))
+        return pekko.ask(256, self.seconds) if rest == "asked" else pekko.run(int(rest), self.seconds)
 
     def _restate(self, rest: str) -> dict[str, float]:
         return self._server("restate", lambda: Restate(self.folder)).run(int(rest), self.seconds)

@@ -298,6 +298,10 @@ def _workers() -> list[Row]:
                                          ("restate.256", "restate", 5))]
         rows.append(_before(f"workers.{kind}", ours, "cmd/s", least=0.95))
         rows.append(Row(f"workers.{kind}.cpu", "worker CPU per command", (ours[0], "worker_us"), unit="us"))
+    rows += [Row("workers.java", "256 callers, a Java worker", ("workers.java.256", "value"),
+                 ("workers.module.256", "value"), least=0.7, unit="cmd/s", peer_name="module in the node"),
+             Row("workers.java.own", "the callers in that JVM too", ("workers.teller", "value"),
+                 ("pekko.asked", "value"), least=5, unit="cmd/s", peer_name="pekko")]
     rows.append(_before("workers.python.cpu", ("workers.python.256", "worker_us"), "us", most=0.7))
     rows.append(Row("workers.pydantic", "256 callers, a CPython worker with Pydantic models",
                     ("workers.pydantic.256", "value"), ("workers.python.256", "value"), least=0.75, unit="cmd/s",
@@ -328,6 +332,8 @@ def _sagas() -> list[Row]:
           for peer, name, least in (("restate", "restate", None), ("dbos", "dbos", None),
                                     ("temporal", "temporal", None), ("fastest", "the fastest of them", 10))),
         Row("saga.backlog", "the same, without placing the orders", (one, "backlog"), unit="sagas/s"),
+        Row("saga.java", "that backlog in a new JVM", ("saga.java", "backlog"), (one, "backlog"), unit="sagas/s",
+            peer_name="python"),
         Row("saga.cpu.node", "node CPU per saga", (one, "nodes_us"), (one, "plain_nodes_us"), most=4, unit="us",
             peer_name="a plain command"),
         Row("saga.cpu.workers", "workers' CPU per saga", (one, "workers_us"), (one, "plain_workers_us"), most=10,

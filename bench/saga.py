@@ -13,7 +13,7 @@ import subprocess
 import sys
 import time
 from collections import Counter
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from typing import IO
 
 from cluster import Cluster, Spent, split
@@ -30,7 +30,9 @@ ORDERS = int(os.environ.get("SAGA_ORDERS", "30000"))
 class Shop:
     """A cluster with one worker for the aggregates. Each round starts another for the process manager."""
 
-    def __init__(self, folder: str, build: str, nodes: int, make: Callable[..., Cluster] = Cluster) -> None:
+    def __init__(self, folder: str, build: str, nodes: int, make: Callable[..., Cluster] = Cluster,
+                 program: Sequence[str] = (sys.executable, "bench/checkout.py")) -> None:
+        self.program = program
         self.folder, self.build, self.placed = folder, build, 0
         self.cluster = make(folder, "--examples", "no", "--threads", "1", "--election-ms", "3000", build=build)
         self.workers: list[subprocess.Popen[bytes]] = []
@@ -50,7 +52,7 @@ class Shop:
     def _spawn(self, what: str) -> IO[bytes]:
         """Returns the worker's standard input, once its imports are done. The worker connects when that is closed."""
         with open(f"{self.folder}/workers.log", "a") as log:
-            worker = subprocess.Popen([sys.executable, "bench/checkout.py", what], stdin=subprocess.PIPE,
+            worker = subprocess.Popen([*self.program, what], stdin=subprocess.PIPE,
                                       stdout=subprocess.PIPE, stderr=log,
                                       env={**os.environ, "PYTHONPATH": SDK, "TROUPE_URL": self.cluster.urls()})
         self.workers.append(worker)

@@ -8,6 +8,7 @@ import subprocess
 import sys
 import time
 
+import jvm
 from machine import peak_bytes, resident_bytes, tree_seconds
 from node import BUILD, Absent, Node, json_lines
 
@@ -19,6 +20,8 @@ Figures = dict[str, float]
 
 def program(kind: str, build: str) -> list[str]:
     """The worker of the tree that has this build, with that tree's package."""
+    if kind == "java":
+        return jvm.command("Account")
     if kind == "pydantic":
         packages = "build/interop/python-{0}.{1}/lib/python{0}.{1}/site-packages".format(*sys.version_info)
         if not os.path.isdir(packages + "/pydantic"):
@@ -33,7 +36,7 @@ def program(kind: str, build: str) -> list[str]:
 
 
 class Served:
-    """kind: "module", "c", "node", "python" or "pydantic"."""
+    """kind: "module", "c", "java", "node", "python" or "pydantic"."""
 
     def __init__(self, data: str, kind: str, *options: str, build: str = BUILD) -> None:
         self.kind, self.build, self.worker = kind, build, None
@@ -52,6 +55,8 @@ class Served:
                     self.close()
                     raise RuntimeError(f"the worker has ended: {self.node.says().splitlines()[-1]}")
                 time.sleep(.02)
+        if self.kind == "java":
+            jvm.warm(self.run)
         return self
 
     def run(self, callers: int, seconds: float) -> Figures:
@@ -60,7 +65,7 @@ class Served:
         result = json_lines([f"{self.build}/bench/rpc", "--url", self.node.url, "--callers", str(callers),
                              "--entities", str(entities), "--seconds", str(seconds), "--warm", str(warm),
                              "--server", str(self.node.process.pid),
-                             *(["--json"] if self.kind in ("node", "python", "pydantic") else [])])[-1]
+                             *(["--json"] if self.kind not in ("module", "c") else [])])[-1]
         if self.worker:
             commands = entities + result["value"] * (seconds + warm)
             result["worker_us"] = (tree_seconds(self.worker.pid) - before) * 1e6 / commands

@@ -8,6 +8,7 @@ import contextlib
 import filecmp
 import glob
 import http.client
+import json
 import os
 import select
 import shutil
@@ -52,7 +53,8 @@ def install() -> None:
     os.makedirs(INSTALLED, exist_ok=True)
     _make("pom.xml", "lib", "mvn", "-B", "-q", "-f", f"{INSTALLED}/pom.xml", "dependency:copy-dependencies",
           "-DoutputDirectory=lib")
-    _make("Bank.java", "classes", "javac", "-cp", CLASSPATH, "-d", f"{INSTALLED}/classes", f"{SOURCE}/Bank.java")
+    _make("Bank.java", "classes", "javac", "-cp", CLASSPATH, "-d", f"{INSTALLED}/classes", f"{SOURCE}/Bank.java",
+          "bench/java/Callers.java")
 
 
 def schema() -> str:
@@ -119,4 +121,12 @@ class Pekko:
         result = self.deposits.run(callers, seconds, keys=False)
         events = int(self.postgres.sql("SELECT count(*) FROM event_journal"))
         self.deposits.check("the journal has", events - ENTITIES)
+        return {**result, "cold": self.cold}
+
+    def ask(self, callers: int, seconds: float) -> Figures:
+        """Deposits through Pekko's own client: asks within the JVM. The first 2 s warm that path up."""
+        for span in 2, max(seconds, 5):
+            result: Figures = json.loads(self._ask(f"/ask/{callers}/{span}"))
+            self.deposits.answered += int(result["count"])
+        self.deposits.check("the balances add up to", int(self._ask(f"/total/{ENTITIES}")))
         return {**result, "cold": self.cold}

@@ -2,6 +2,7 @@
 // with its standard input. It takes no snapshots and knows no command ids: less work than Troupe's, never more.
 //
 //   POST /account/ID/Open, /account/ID/Deposit     /total/N: the balances of a0 to aN-1     /compiled: JIT, in ms
+//   /ask/CALLERS/SECONDS: deposits from within the JVM, without HTTP
 import com.fasterxml.jackson.databind.ObjectMapper;
 import com.fasterxml.jackson.databind.ObjectReader;
 import java.io.IOException;
@@ -129,6 +130,10 @@ public final class Bank {
         }
         if (path.length == 4 && path[3].equals("Open")) {
             return answer(path[2], new Open());
+        }
+        if (path.length == 4 && path[1].equals("ask")) {
+            return Callers.run(Integer.parseInt(path[2]), Double.parseDouble(path[3]),
+                    id -> ask(id, new Deposit(1, Callers.REF))).thenApply(figures -> json(200, figures));
         }
         if (path.length == 3 && path[1].equals("total")) {
             return Source.range(0, Integer.parseInt(path[2]) - 1).mapAsyncUnordered(64, i -> ask("a" + i, new Balance()))
