@@ -32,4 +32,4 @@ test-full: test
 	$(Q)$(DEPS) full
 	$(Q)exec $(PYTHON) tests/run.py --tier full --resume $(TEST_ARGS)
 
--include packaging/install.mk packaging/deb.mk packaging/chaos.mk packaging/interop.mk packaging/sdk.mk packaging/dist.mk packaging/typescript.mk
+-include packaging/install.mk packaging/deb.mk packaging/chaos.mk packaging/interop.mk packaging/sdk.mk packaging/dist.mk packaging/typescript.mk packaging/java.mk

@@ -1,0 +1,42 @@
+package io.troupe;
+
+import io.troupe.internal.Arguments;
+import io.troupe.internal.Threads;
+import io.troupe.internal.projections.Progress;
+import io.troupe.internal.projections.ProjectionModel;
+import java.sql.DriverManager;
+import java.time.Duration;
+import javax.sql.DataSource;
+
+/** An instance of a {@link Projection} with its database. Pass it to the worker. */
+public final class JdbcProjection {
+    private final ProjectionModel model;
+
+    /** Uses a JDBC URL, such as "jdbc:sqlite:shop.db". */
+    public JdbcProjection(Object projection, String url) {
+        model = ProjectionModel.of(projection, () -> DriverManager.getConnection(url));
+    }
+
+    /** Uses a pool, of which a worker keeps one connection, and two during a rebuild. */
+    public JdbcProjection(Object projection, DataSource pool) {
+        model = ProjectionModel.of(projection, pool::getConnection);
+    }
+
+    /** Waits until the tables include a command's events, or fails with TIMEOUT. It works in any process. */
+    public void await(Position position, Duration timeout) {
+        long deadlineMs = Threads.nowMs() + Arguments.positiveMs("timeout", timeout);
+        for (int looks = 0; !Progress.hasReached(model, position); looks++) {
+            if (Threads.nowMs() >= deadlineMs || Thread.currentThread().isInterrupted()) {
+                throw new TroupeException(
+                        Code.TIMEOUT,
+                        "projection " + model.name() + " has not reached " + position
+                                + "; troupe projection status says why");
+            }
+            Threads.pause(Math.min(50, 2 + looks));
+        }
+    }
+
+    ProjectionModel model() {
+        return model;
+    }
+}

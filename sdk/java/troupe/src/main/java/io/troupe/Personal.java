@@ -1,0 +1,24 @@
+package io.troupe;
+
+import java.lang.annotation.ElementType;
+import java.lang.annotation.Retention;
+import java.lang.annotation.RetentionPolicy;
+import java.lang.annotation.Target;
+
+/** Marks a component of an event as personal data, which {@code troupe erase SUBJECT/ID} replaces. */
+@Retention(RetentionPolicy.RUNTIME)
+@Target(ElementType.RECORD_COMPONENT)
+public @interface Personal {
+
+    /** Returns the kind of person, such as "customer". */
+    String value();
+
+    /** Returns the stored name of the field with the person's id. By default the entity's id is the person's. */
+    String by() default "";
+
+    /** Returns the JSON that replaces the field. Plain text needs none. */
+    String standIn() default "";
+
+    /** Returns the field's path within {@link Upcast}, or the key of the metadata within {@link Aggregate}. */
+    String field() default "";
+}

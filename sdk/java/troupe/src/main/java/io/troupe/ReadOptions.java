@@ -1,0 +1,35 @@
+package io.troupe;
+
+import io.troupe.internal.Arguments;
+import io.troupe.internal.wire.Call;
+import java.time.Duration;
+
+/** Holds the options of a query. Each setter changes and returns this object. */
+public final class ReadOptions {
+    long timeoutMs;
+    private boolean stale;
+    private long after;
+
+    /** Lets a node respond from its own replica, which may lag. */
+    public ReadOptions stale() {
+        stale = true;
+        return this;
+    }
+
+    /** Waits until the replica has this command to the same entity. */
+    public ReadOptions after(Position position) {
+        after = position.offset();
+        return this;
+    }
+
+    /** Limits the call with all its retries. */
+    public ReadOptions timeout(Duration span) {
+        timeoutMs = Arguments.positiveMs("timeout", span);
+        return this;
+    }
+
+    Call applyTo(Call call) {
+        call.json().fields().flag(11, stale).number(12, after);
+        return after > 0 ? call.apart(0) : stale ? call : call.routed();
+    }
+}

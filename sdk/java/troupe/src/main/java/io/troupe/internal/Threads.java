@@ -1,0 +1,75 @@
+package io.troupe.internal;
+
+import java.util.concurrent.ExecutorService;
+import java.util.concurrent.Executors;
+import java.util.concurrent.ScheduledExecutorService;
+import java.util.concurrent.ThreadFactory;
+import java.util.concurrent.ThreadLocalRandom;
+import java.util.function.BooleanSupplier;
+
+/** Starts the package's threads, which are all daemons, and waits for them. */
+public final class Threads {
+
+    /** Runs short tasks that never block. */
+    public static final ScheduledExecutorService TIMER = Executors.newSingleThreadScheduledExecutor(named("timer"));
+
+    /** Runs tasks that may block. */
+    public static final ExecutorService POOL = Executors.newCachedThreadPool(named("pool"));
+
+    private Threads() {}
+
+    public static ThreadFactory named(String name) {
+        return task -> {
+            Thread thread = new Thread(task, "troupe-" + name);
+            thread.setDaemon(true);
+            return thread;
+        };
+    }
+
+    public static Thread start(String name, Runnable task) {
+        Thread thread = named(name).newThread(task);
+        thread.start();
+        return thread;
+    }
+
+    /** Returns an executor with virtual threads if the JVM has them, and otherwise the pool. */
+    public static ExecutorService lightweight() {
+        try {
+            return (ExecutorService)
+                    Executors.class.getMethod("newVirtualThreadPerTaskExecutor").invoke(null);
+        } catch (ReflectiveOperationException beforeJava21) {
+            return POOL;
+        }
+    }
+
+    public static long nowMs() {
+        return System.nanoTime() / 1_000_000;
+    }
+
+    /** Returns 10 ms, doubled for each failure up to 500 ms, with jitter so that clients spread out. */
+    public static long backoffMs(int failures) {
+        long most = Math.min(10L << Math.min(failures, 6), 500);
+        return ThreadLocalRandom.current().nextLong(most / 2, most + 1);
+    }
+
+    /** Sleeps. An interrupt ends the sleep, and stays set. */
+    public static void pause(long ms) {
+        try {
+            Thread.sleep(ms);
+        } catch (InterruptedException e) {
+            Thread.currentThread().interrupt();
+        }
+    }
+
+    /** Polls a condition during a start or stop, and returns whether it came true in time. */
+    public static boolean await(BooleanSupplier condition, long timeoutMs) {
+        long start = nowMs();
+        while (!condition.getAsBoolean()) {
+            if (nowMs() - start >= timeoutMs || Thread.currentThread().isInterrupted()) {
+                return false;
+            }
+            pause(5);
+        }
+        return true;
+    }
+}

@@ -1,0 +1,149 @@
+package io.troupe.internal.json;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import com.fasterxml.jackson.core.JsonParser;
+import com.fasterxml.jackson.core.JsonToken;
+import com.fasterxml.jackson.databind.JsonNode;
+import com.fasterxml.jackson.databind.node.ArrayNode;
+import com.fasterxml.jackson.databind.node.DecimalNode;
+import com.fasterxml.jackson.databind.node.JsonNodeFactory;
+import com.fasterxml.jackson.databind.node.ObjectNode;
+import java.io.IOException;
+import java.util.ArrayList;
+import java.util.Collection;
+import java.util.Collections;
+import java.util.HashMap;
+import java.util.HashSet;
+import java.util.LinkedHashMap;
+import java.util.Map;
+import java.util.Optional;
+import java.util.Set;
+
+/** Reads and writes JSON of any shape as a tree, whose numbers keep all their digits. */
+public final class Json extends Codec {
+    public static final Codec TREE = new Json();
+    private static final JsonNodeFactory NODES = JsonNodeFactory.instance;
+
+    private Json() {}
+
+    public static ObjectNode object() {
+        return NODES.objectNode();
+    }
+
+    public static JsonNode parse(byte[] json) {
+        return (JsonNode) TREE.decode(json, false);
+    }
+
+    /** Writes a value by its class at run time, and so the items of a collection or map. */
+    public static byte[] bytes(Object value) {
+        return TREE.encode(value);
+    }
+
+    public static String text(Object value) {
+        return new String(bytes(value), UTF_8);
+    }
+
+    public static Map<String, String> metadata(byte[] json) {
+        if (json.length == 0) {
+            return Map.of();
+        }
+        Map<String, String> found = new LinkedHashMap<>();
+        parse(json)
+                .properties()
+                .forEach(entry -> found.put(entry.getKey(), entry.getValue().asText()));
+        return Collections.unmodifiableMap(found);
+    }
+
+    @Override
+    JsonNode read(Input in) throws IOException {
+        JsonParser parser = in.parser();
+        return switch (in.token()) {
+            case START_OBJECT -> {
+                ObjectNode object = object();
+                for (String name = in.nextMember(); name != null; name = in.nextMember()) {
+                    if (object.replace(name, read(in)) != null) {
+                        throw new Mismatch("given twice").within("." + name);
+                    }
+                }
+                yield object;
+            }
+            case START_ARRAY -> {
+                ArrayNode array = NODES.arrayNode();
+                while (parser.nextToken() != JsonToken.END_ARRAY) {
+                    array.add(read(in));
+                }
+                yield array;
+            }
+            case VALUE_STRING -> NODES.textNode(parser.getText());
+            case VALUE_NUMBER_INT ->
+                switch (parser.getNumberType()) {
+                    case INT -> NODES.numberNode(parser.getIntValue());
+                    case LONG -> NODES.numberNode(parser.getLongValue());
+                    default -> NODES.numberNode(parser.getBigIntegerValue());
+                };
+            case VALUE_NUMBER_FLOAT ->
+                parser.getText().equals("-0.0") ? NODES.numberNode(-0.0) : new DecimalNode(parser.getDecimalValue());
+            case VALUE_TRUE, VALUE_FALSE -> NODES.booleanNode(parser.getBooleanValue());
+            default -> NODES.nullNode();
+        };
+    }
+
+    @Override
+    void writeChecked(Object value, Output out) {
+        write(value == null ? NODES.nullNode() : value, out);
+    }
+
+    @Override
+    void write(Object value, Output out) {
+        if (value instanceof JsonNode tree) {
+            writeTree(tree, out);
+        } else if (value instanceof Collection<?>) {
+            new ListCodec(this, value instanceof Set<?> ? HashSet::new : ArrayList::new).write(value, out);
+        } else if (value instanceof Map<?, ?>) {
+            new MapCodec(Scalars.TEXT, this, HashMap::new).write(value, out);
+        } else if (value instanceof Optional<?> optional) {
+            writeChecked(optional.orElse(null), out);
+        } else {
+            Codecs.MESSAGES
+                    .of(value instanceof Enum<?> constant ? constant.getDeclaringClass() : value.getClass())
+                    .write(value, out);
+        }
+    }
+
+    private void writeTree(JsonNode tree, Output out) {
+        int index = 0;
+        switch (tree.getNodeType()) {
+            case OBJECT -> {
+                out.open('{');
+                for (Map.Entry<String, JsonNode> member : tree.properties()) {
+                    out.comma(index++);
+                    out.quoted(member.getKey());
+                    out.buffer.put(':');
+                    writeTree(member.getValue(), out);
+                }
+                out.close('}');
+            }
+            case ARRAY -> {
+                out.open('[');
+                for (JsonNode item : tree) {
+                    out.comma(index++);
+                    writeTree(item, out);
+                }
+                out.close(']');
+            }
+            case STRING, BINARY -> out.quoted(tree.asText());
+            case NUMBER -> {
+                Scalars.checkFinite(tree.doubleValue());
+                out.literal(tree.asText());
+            }
+            case BOOLEAN, NULL -> out.literal(tree.asText());
+            default -> throw new Mismatch("expected a JSON value, found a node of the type " + tree.getNodeType());
+        }
+    }
+
+    @Override
+    public ObjectNode declare(Schema schema) {
+        return field("any");
+    }
+}

@@ -1,0 +1,56 @@
+package io.troupe.internal.json;
+
+import com.fasterxml.jackson.core.JsonToken;
+import com.fasterxml.jackson.databind.JsonNode;
+import com.fasterxml.jackson.databind.node.ArrayNode;
+import com.fasterxml.jackson.databind.node.ObjectNode;
+import io.troupe.internal.Arguments;
+import java.io.IOException;
+import java.util.HashMap;
+import java.util.LinkedHashMap;
+import java.util.Map;
+
+/** The codec of a sealed interface of records, which a tag field tells apart. */
+final class UnionCodec extends Codec {
+    private final String tag;
+    private final Map<String, Codec> byTag = new LinkedHashMap<>();
+    private final Map<Class<?>, Codec> byClass = new HashMap<>();
+
+    UnionCodec(String tag) {
+        this.tag = tag;
+    }
+
+    void add(String name, Class<?> type, Codec codec) {
+        Arguments.check(byTag.put(name, codec) == null, "two members of a union are named %s", name);
+        byClass.put(type, codec);
+    }
+
+    @Override
+    Object read(Input in) throws IOException {
+        in.expect(JsonToken.START_OBJECT, "an object");
+        JsonNode tree = (JsonNode) Json.TREE.read(in);
+        Codec member = byTag.get(tree.path(tag).textValue());
+        if (member == null) {
+            throw new Mismatch("expected one of " + String.join(", ", byTag.keySet())).within("." + tag);
+        }
+        return in.read(member, tree);
+    }
+
+    @Override
+    void write(Object value, Output out) {
+        byClass.get(value.getClass()).write(value, out);
+    }
+
+    @Override
+    void findPersonal(String path, PersonalFields found) {
+        byTag.values().forEach(member -> member.findPersonal(path, found));
+    }
+
+    @Override
+    public ObjectNode declare(Schema schema) {
+        ObjectNode field = field("any");
+        ArrayNode choices = field.putArray("choices");
+        byTag.values().forEach(member -> choices.add(member.declare(schema)));
+        return field;
+    }
+}

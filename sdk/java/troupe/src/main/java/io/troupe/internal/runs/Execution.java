@@ -1,0 +1,335 @@
+package io.troupe.internal.runs;
+
+import io.troupe.Pending;
+import io.troupe.Refused;
+import io.troupe.RunException;
+import io.troupe.Saga;
+import io.troupe.internal.Arguments;
+import io.troupe.internal.Failures;
+import io.troupe.internal.Reflection;
+import io.troupe.internal.model.ConsumerModel;
+import io.troupe.internal.model.EventDecoder;
+import io.troupe.internal.wire.Buffer;
+import io.troupe.internal.wire.Message;
+import java.lang.reflect.Method;
+import java.time.Instant;
+import java.util.ArrayList;
+import java.util.Collections;
+import java.util.Comparator;
+import java.util.HashMap;
+import java.util.HashSet;
+import java.util.List;
+import java.util.Map;
+import java.util.Set;
+import java.util.function.Supplier;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
+
+/**
+ * One execution of a process manager's method, in one thread. It cannot tell a replay from the first time.
+ *
+ * <p>The method takes an outcome only while it blocks, one at a time and in the port's order. Its course
+ * therefore depends on that order alone, and not on when the outcomes arrive.
+ */
+public final class Execution implements Runnable {
+    private static final Logger LOG = LoggerFactory.getLogger(Execution.class);
+    private static final int RESULT_BYTES_MAX = 128 << 10;
+    private static final int FAILED = 1;
+    private static final int CANCELLED = 2;
+
+    /** Carries out the operations. It is the node or the test kit. */
+    public interface Port {
+
+        /** Takes ToNode messages that lack their run. */
+        void post(List<Buffer> messages);
+
+        /** Returns the next outcome if there is one, or null. */
+        Outcome poll();
+
+        /** Waits for the next outcome. Returns null if the run was dropped. */
+        Outcome take() throws InterruptedException;
+
+        void halt(Throwable defect);
+    }
+
+    /** Ends the thread of a dropped run. It is an Error so that {@code catch (Exception e)} lets it pass. */
+    private static final class Dropped extends Error {
+        Dropped() {
+            super("the run has left this worker; do not catch this error", null, false, false);
+        }
+    }
+
+    private final ProcessModel process;
+    private final Message event;
+    private final Port port;
+    private final int storedOperations;
+    private final List<String> storedPatches;
+    private final List<Operation<?>> operations = Collections.synchronizedList(new ArrayList<>());
+    private final List<Buffer> unsent = new ArrayList<>();
+    private final Set<String> steps = new HashSet<>();
+    private final Map<String, Boolean> patches = new HashMap<>();
+    private final Map<String, Long> takenEvents = new HashMap<>();
+    private Thread thread;
+    private long nowMs;
+    private int seen;
+    private Outcome cancellation;
+    private boolean hasHeardCancellation;
+    private boolean isDropped;
+    private volatile Throwable defect;
+    private volatile boolean isBusy = true;
+
+    /** Prepares the execution for a START message of runs.proto. */
+    public Execution(ProcessModel process, Message start, Port port) {
+        this.process = process;
+        this.port = port;
+        event = start.message(4).message(1);
+        storedOperations = start.integer(3);
+        storedPatches = List.of(start.text(7).split("\n"));
+        nowMs = start.number(14);
+    }
+
+    @Override
+    public void run() {
+        thread = Thread.currentThread();
+        try {
+            Buffer end = message(Operation.Kind.END)
+                    .put(callMethod())
+                    .number(4, seen)
+                    .number(10, process.keepMs());
+            checkUsable();
+            unsent.add(end);
+            port.post(unsent);
+        } catch (Exception | Error e) {
+            if (!isDropped) {
+                port.halt(defect != null ? defect : e);
+            }
+        } finally {
+            thread = null;
+        }
+    }
+
+    /** Runs the method to its end, and returns the fields of END that say how it has ended. */
+    private Buffer callMethod() {
+        ConsumerModel model = process.consumer();
+        Method handler = model.handlerOf(event);
+        try {
+            Object result = model.invoke(handler, model.decoder().decode(event), new Saga(this));
+            awaitOwed();
+            reviewUnobserved();
+            if (result == null) {
+                return new Buffer();
+            }
+            byte[] json = process.results().get(handler).encode(result);
+            Arguments.check(
+                    json.length <= RESULT_BYTES_MAX,
+                    "the run's result has %d bytes; the limit is %d",
+                    json.length,
+                    RESULT_BYTES_MAX);
+            return new Buffer().bytes(8, json);
+        } catch (Refused | RunException e) {
+            awaitOwed();
+            boolean isCancelled = e instanceof RunException.Cancelled;
+            if (!isCancelled) {
+                LOG.warn("{}: {} ends with {}", model.name(), EventDecoder.header(event), Failures.describe(e));
+            }
+            return new Buffer().error(11, Failures.describe(e)).number(13, isCancelled ? CANCELLED : FAILED);
+        }
+    }
+
+    private void awaitOwed() {
+        checkUsable();
+        for (Operation<?> operation : operations) {
+            while (operation.isOwed()) {
+                takeOutcome();
+            }
+        }
+    }
+
+    /** Keeps a forgotten get() from hiding a failure, or from skipping a sleep or wait. */
+    private void reviewUnobserved() {
+        for (Operation<?> operation : operations) {
+            if (operation.isObserved || operation.kind == Operation.Kind.PATCH) {
+                continue;
+            }
+            if (operation.kind == Operation.Kind.COMMAND || operation.kind == Operation.Kind.STEP) {
+                if (!hasHeardCancellation) {
+                    await(operation);
+                }
+            } else {
+                LOG.warn(
+                        "{}: nothing has waited for the {}; call get() or cancel()",
+                        process.consumer().name(),
+                        operation);
+            }
+        }
+    }
+
+    /** Starts an operation. A mistake in it halts the run, even if the method catches the exception. */
+    public <T> Operation<T> start(Supplier<Operation<T>> make) {
+        checkUsable();
+        try {
+            Operation<T> operation = make.get();
+            operation.execution = this;
+            Arguments.check(
+                    operation.kind != Operation.Kind.STEP || steps.add(operation.name),
+                    "%s is used twice in one run; in a loop, put the item into the name",
+                    operation);
+            boolean isInterruptible = operation.kind != Operation.Kind.COMMAND
+                    && operation.kind != Operation.Kind.PATCH
+                    && (operation.flags & Operation.SHIELDED) == 0;
+            if (cancellation != null && !hasHeardCancellation && isInterruptible) {
+                // So far the cancellation has reached only the losers of races.
+                operation.outcome = cancellation;
+                return operation;
+            }
+            operation.index = operations.size();
+            operations.add(operation);
+            unsent.add(message(operation.kind)
+                    .number(3, operation.index)
+                    .number(9, operation.flags)
+                    .put(operation.fields()));
+            return operation;
+        } catch (RuntimeException e) {
+            throw halting(e);
+        }
+    }
+
+    <T> T await(Operation<T> operation) {
+        observe(operation);
+        while (operation.outcome == null) {
+            takeOutcome();
+        }
+        if (operation.outcome.kind() == Outcome.Kind.CANCELLED) {
+            hasHeardCancellation = true;
+            throw new RunException.Cancelled("the run was cancelled at the " + operation);
+        }
+        try {
+            return operation.decoder.apply(operation.outcome);
+        } catch (Refused | RunException e) {
+            throw e;
+        } catch (RuntimeException e) {
+            throw halting(e);
+        }
+    }
+
+    public Pending<?> race(List<Pending<?>> given) {
+        List<Operation<?>> racers = Reflection.cast(given);
+        if (racers.isEmpty()) {
+            throw halting(new IllegalArgumentException("a race needs at least one operation"));
+        }
+        racers.forEach(this::observe);
+        while (racers.stream().allMatch(one -> one.outcome == null)) {
+            takeOutcome();
+        }
+        Operation<?> winner = Collections.min(
+                racers, Comparator.comparingInt(one -> one.outcome == null ? Integer.MAX_VALUE : one.rank));
+        await(winner);
+        return winner;
+    }
+
+    private void observe(Operation<?> operation) {
+        checkUsable();
+        if (operation.isGivenUp || operation.execution != this) {
+            throw halting(new IllegalStateException(
+                    "cannot wait for the " + operation + ", which was cancelled or belongs to another run"));
+        }
+        operation.isObserved = true;
+    }
+
+    void cancel(Operation<?> operation) {
+        checkUsable();
+        if (operation.kind == Operation.Kind.COMMAND) {
+            throw halting(new IllegalStateException("the " + operation + " cannot be cancelled; compensate for it"));
+        }
+        operation.isObserved = true;
+        if (operation.outcome == null && !operation.isGivenUp) {
+            operation.isGivenUp = true;
+            unsent.add(message(Operation.Kind.CANCEL).number(3, operation.index));
+        }
+    }
+
+    public boolean patched(String name) {
+        checkUsable();
+        return patches.computeIfAbsent(name, key -> {
+            boolean isNew = storedPatches.contains(name) || operations.size() >= storedOperations;
+            if (isNew) {
+                start(() -> new Operation<>(Operation.Kind.PATCH, name, outcome -> null));
+            }
+            return isNew;
+        });
+    }
+
+    private void takeOutcome() {
+        Outcome outcome = port.poll();
+        if (outcome == null) {
+            unsent.add(message(Operation.Kind.IDLE).number(9, Operation.STRICT));
+        }
+        port.post(unsent);
+        unsent.clear();
+        if (outcome == null) {
+            isBusy = operations.stream().anyMatch(Operation::isOwed);
+            try {
+                outcome = port.take();
+            } catch (InterruptedException e) {
+                throw halting(new IllegalStateException("the run's thread was interrupted", e));
+            }
+            isBusy = true;
+            isDropped = outcome == null;
+        }
+        checkUsable();
+        seen++;
+        nowMs = Math.max(nowMs, outcome.fields().number(14));
+        Operation<?> operation = operations.get(outcome.fields().integer(3));
+        if (outcome.kind() == Outcome.Kind.CANCELLED) {
+            cancellation = outcome;
+        }
+        if (outcome.kind() != Outcome.Kind.ABANDONED && !operation.isGivenUp) {
+            operation.outcome = outcome;
+            operation.rank = seen;
+        }
+    }
+
+    private void checkUsable() {
+        if (Thread.currentThread() != thread) {
+            throw halting(new IllegalStateException(
+                    "a Saga works only in its own method's thread, and not in a step or a parallel stream"));
+        }
+        if (isDropped || defect != null) {
+            throw new Dropped();
+        }
+    }
+
+    private RuntimeException halting(RuntimeException error) {
+        if (defect == null) {
+            defect = error;
+        }
+        return error;
+    }
+
+    private Buffer message(Operation.Kind kind) {
+        return new Buffer().number(1, kind.ordinal()).number(4, seen);
+    }
+
+    public Instant now() {
+        return Instant.ofEpochMilli(nowMs);
+    }
+
+    /** Returns, for each kind of wait, the sequence number of the last event that the method has got. */
+    public Map<String, Long> takenEvents() {
+        return takenEvents;
+    }
+
+    public Operation<?> operation(int index) {
+        return operations.get(index);
+    }
+
+    /** Returns the mistake for which the run must halt, or null. */
+    public Throwable defect() {
+        return defect;
+    }
+
+    /** Returns false while the run waits only for sleeps and events. */
+    boolean isBusy() {
+        return isBusy;
+    }
+}
