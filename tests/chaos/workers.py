@@ -33,6 +33,8 @@ from worker_faults import SLOTS, Worker, WorkerFaults  # noqa: E402
 
 PYTHON = [sys.executable, os.path.join(rig.ROOT, "sdk/python/examples/account.py")]
 TYPESCRIPT = ["node", os.path.join(rig.ROOT, "build/typescript/examples/account.js")]
+JAVA = ["java", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData", "-Xmx256m", "-cp",
+        f"{rig.ROOT}/build/java/examples:{rig.ROOT}/build/java/lib/*", "Account"]
 ROUNDS_A_CLUSTER = 10
 
 
@@ -66,8 +68,8 @@ class Stage:
         self.network = net.make(SLOTS + 4, rnd)
         self.cluster = nodes.Cluster(folder, self.network, SLOTS, [*cluster.TIMING, "--examples", "no"],
                                      ["--shards", "8"])
-        self.workers = [Worker(self.cluster, SLOTS + i, program, rnd)
-                        for i, program in enumerate((PYTHON, TYPESCRIPT) * 2, 1)]
+        programs = (PYTHON, TYPESCRIPT, JAVA, JAVA) if got.java else (PYTHON, TYPESCRIPT) * 2
+        self.workers = [Worker(self.cluster, SLOTS + i, program, rnd) for i, program in enumerate(programs, 1)]
         self.receiver = None if got.no_alarms else alarms.equip(self.cluster, rnd.getrandbits(32))
         self.shop = deploys.Shop(folder, language, rnd)
         self.sagas = sagas.Sagas(folder, rnd)
@@ -193,6 +195,7 @@ def main() -> int:
     args.add_argument("--faults", metavar="KIND,KIND", help="only these of the nodes, as in cluster.py")
     args.add_argument("--no-alarms", action="store_true", help="no timers and effects")
     args.add_argument("--jobs", type=int, default=3, help="clusters at a time; each waits most of its time")
+    args.add_argument("--java", action="store_true", help="two of the accounts' workers in Java, after `make java`")
     args.add_argument("--seed", type=int)
     got = args.parse_args(namespace=argparse.Namespace(no_library=True, short=True, patience=20))
     seed = rig.seed_of(got.seed)

@@ -15,6 +15,9 @@ PLACES = {
     "package.json": r'^  "version": "' + NUMBER,
     "sdk/python/pyproject.toml": r'^version = "' + NUMBER,
     "sdk/typescript/package.json": r'^  "version": "' + NUMBER,
+    **{f"sdk/java/{module}pom.xml": r"troupe-parent</artifactId>\s*<version>" + NUMBER
+       for module in ("", "troupe/", "troupe-processor/", "troupe-testing/")},
+    "docs/java.md": r"troupe[-a-z]*</artifactId><version>" + NUMBER,
     "packaging/helm/Chart.yaml": r"(?m)^(?:version|appVersion): " + NUMBER,
     "docs/install.md": r"troupe(?:_runtime)?[-:]" + NUMBER,
     "docs/shop/typescript/package.json": r"troupe-" + NUMBER,

@@ -280,6 +280,15 @@ def stage_spin(driver):
     return driver.script("tests/spin/run.py", 600)
 
 
+def stage_java(driver):
+    """The Java package's tests and Checkstyle, and a few rows of `make conformance-java`."""
+    driver.build()
+    run = driver.execute(["make", "--no-print-directory", "test-java"], "java", 900)
+    rows = ["tests/conformance/run.py", "--language", "java", "helper-corrected", "evicted"]
+    return driver.script_cases("sdk/java", run) + driver.script_cases(
+        "tests/conformance/java", driver.execute([sys.executable, *rows], "conformance-java", 600, SCRIPT_ENV))
+
+
 def stage_explore(driver):
     """Every order of events in small groups of the real core, to the depths meant for here."""
     driver.build("typescript")
@@ -319,6 +328,7 @@ STAGES = {
     "compat": (stage_compat, "stores, programs and responses of earlier releases"),
     "conformance": (stage_conformance, "the protocol of workers; each kind of change as deploy and as rollback"),
     "spin": (stage_spin, "models of membership change, hand-off, transactions and runs, every state"),
+    "java": (stage_java, "the Java package: its tests, Checkstyle and a few rows of the conformance suite"),
     "mutants": (stage_mutants, "some broken rules of consensus, each seen by its test"),
     "explore": (stage_explore, "every order of events in small groups of the real Raft core"),
     "sim": (stage_sim, "groups of replicas on a simulated network and disk, from seeds"),

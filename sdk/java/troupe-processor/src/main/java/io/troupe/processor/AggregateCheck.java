@@ -68,10 +68,6 @@ final class AggregateCheck {
         for (ExecutableElement query : source.methods(type, Query.class)) {
             checkHandler(query, methods);
             messages.check(query.getReturnType(), query);
-            source.check(
-                    Source.payload(query).isEmpty() || !events.contains(Source.element(query.getReturnType())),
-                    query,
-                    "a @Query stores no event; make it a @Command, or return another record");
         }
     }
 

@@ -31,9 +31,10 @@ import javax.tools.Diagnostic;
  * goes by names, and leaves whatever is in doubt to the checks at run time. Only javac shows bodies.
  */
 final class BodyCheck extends TreeScanner<Void, Void> {
-    private static final Pattern VOLATILE = Pattern.compile(
-            "(java\\.[a-z.]+)?((Instant|Local(Date|Time|DateTime)|(Offset|Zoned)DateTime)\\.now"
-                + "|System\\.currentTimeMillis|UUID\\.randomUUID|Math\\.random|ThreadLocalRandom\\.current|Thread\\.sleep)");
+    private static final Pattern VOLATILE =
+            Pattern.compile("(java\\.[a-z.]+)?" + "((Instant|Local(Date|Time|DateTime)|(Offset|Zoned)DateTime)\\.now"
+                    + "|System\\.currentTimeMillis|UUID\\.randomUUID|Math\\.random"
+                    + "|ThreadLocalRandom\\.current|Thread\\.sleep)");
     private static final Pattern MUTATOR =
             Pattern.compile("(add|remove|put|retain|replace|compute|poll|offer)\\w*|clear|merge|set|sort|push|pop");
     private static final Pattern PLAN = Pattern.compile(

@@ -8,6 +8,7 @@ import io.troupe.Mapper;
 import io.troupe.Unique;
 import io.troupe.Worker;
 import io.troupe.internal.Arguments;
+import io.troupe.internal.Environment;
 import io.troupe.internal.json.Json;
 import java.io.BufferedReader;
 import java.io.IOException;
@@ -39,7 +40,8 @@ public final class TestNode implements AutoCloseable {
     private Duration timeout = Duration.ofSeconds(30);
 
     private TestNode(List<String> options) {
-        List<String> command = new ArrayList<>(List.of(NodeBinary.find(), "--ephemeral"));
+        String program = Environment.get("TROUPED");
+        List<String> command = new ArrayList<>(List.of(program.isEmpty() ? "trouped" : program, "--ephemeral"));
         command.addAll(options);
         try {
             log = Files.createTempFile("trouped", ".log");

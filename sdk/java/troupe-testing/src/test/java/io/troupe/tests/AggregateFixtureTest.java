@@ -1,0 +1,125 @@
+package io.troupe.tests;
+
+import static io.troupe.testing.AggregateFixture.given;
+import static io.troupe.tests.Support.fails;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+
+import io.troupe.Aggregate;
+import io.troupe.Command;
+import io.troupe.Evolve;
+import io.troupe.Refused;
+import io.troupe.Reply;
+import io.troupe.Timer;
+import io.troupe.tests.Purse.Added;
+import io.troupe.tests.Purse.Noted;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.Comparator;
+import java.util.List;
+import java.util.Map;
+import java.util.PriorityQueue;
+import java.util.Queue;
+import java.util.TreeMap;
+import java.util.concurrent.atomic.AtomicInteger;
+import org.junit.jupiter.api.Test;
+
+class AggregateFixtureTest {
+    @Aggregate("sloppy")
+    static class Sloppy {
+        private static final AtomicInteger CLOCK = new AtomicInteger();
+
+        Map<String, Integer> counts = new TreeMap<>(Comparator.reverseOrder());
+        List<String> first = new ArrayList<>();
+        List<String> second = new ArrayList<>();
+        Queue<String> queue;
+
+        @Command
+        Noted act(String how) {
+            if (how.equals("mutate")) {
+                counts.entrySet().forEach(entry -> entry.setValue(9));
+            }
+            return how.equals("null") ? null : new Noted(how);
+        }
+
+        @Command
+        Reply<Noted> replyOnly() {
+            return Reply.of(new Noted(""));
+        }
+
+        @Command
+        Timer foreign() {
+            return Timer.after("t", Duration.ZERO, PurseCommands.add());
+        }
+
+        @Evolve
+        void on(Noted event) {
+            switch (event.text()) {
+                case "alias" -> second = first;
+                case "heap" -> queue = new PriorityQueue<>();
+                case "clock" -> counts.put("clock", CLOCK.incrementAndGet());
+                default -> counts.put(event.text(), 1);
+            }
+        }
+    }
+
+    @Test
+    void checksEventsAndReplies() {
+        var purse = given(Purse.class, new Added(5, "EUR"))
+                .when(PurseCommands.add())
+                .then(new Added(1, "EUR"))
+                .thenReply(6);
+        assertEquals(6, purse.query(PurseCommands.total()));
+        fails("expected the changes", () -> purse.then(new Added(2, "EUR")));
+        fails("expected the reply", () -> purse.thenReply(5));
+        fails("expected a refusal", () -> purse.thenRefused(""));
+    }
+
+    @Test
+    void aRefusalCannotGoUnnoticed() {
+        var purse = given(Purse.class).when(PurseCommands.add(-1));
+        fails("was refused", purse::then);
+        fails("was refused", () -> purse.when(PurseCommands.add()));
+        fails("expected the refusal", () -> purse.thenRefused(new Purse.TooLittle(1)));
+        purse.thenRefused(new Purse.TooLittle(0)).when(PurseCommands.close()).thenRefused(new Refused.EntityNotFound());
+    }
+
+    @Test
+    void upcastsAndFillsInDefaults() {
+        assertEquals(
+                300, given(Purse.class).andStored("Added", 1, "{\"euros\":3}").state().cents);
+        fails("version 3", () -> given(Purse.class).andStored("Added", 3, "{}"));
+    }
+
+    @Test
+    void firesTimersAndEndsEffects() {
+        given(Purse.class)
+                .when(PurseCommands.remind(Duration.ofDays(2)))
+                .whenTimePasses(Duration.ofDays(1))
+                .then()
+                .whenTimePasses(Duration.ofDays(1))
+                .then(new Noted("due"))
+                .when(PurseCommands.mail("https://example.com"))
+                .whenEffectEnds(402, "no")
+                .then(new Noted("mail false no"));
+    }
+
+    @Test
+    void findsSlipsInCommandsAndStates() {
+        given(Sloppy.class, new Noted("a")).when(SloppyCommands.act("b")).then(new Noted("b"));
+        Map.of(
+                        "mutate",
+                        "changed the state",
+                        "null",
+                        "returned null",
+                        "alias",
+                        "shares a mutable",
+                        "heap",
+                        "another class",
+                        "clock",
+                        "a replay")
+                .forEach((how, error) ->
+                        fails(error, () -> given(Sloppy.class, new Noted("a")).when(SloppyCommands.act(how))));
+        fails("stores nothing", () -> given(Sloppy.class).when(SloppyCommands.replyOnly()));
+        fails("cannot send a command of purse", () -> given(Sloppy.class).when(SloppyCommands.foreign()));
+    }
+}

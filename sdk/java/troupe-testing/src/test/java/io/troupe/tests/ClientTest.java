@@ -1,0 +1,222 @@
+package io.troupe.tests;
+
+import static io.troupe.tests.Support.contains;
+import static io.troupe.tests.Support.fails;
+import static io.troupe.tests.Support.troupe;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import com.fasterxml.jackson.databind.JsonNode;
+import com.sun.net.httpserver.HttpServer;
+import io.troupe.Client;
+import io.troupe.Code;
+import io.troupe.CommandCall;
+import io.troupe.Deleted;
+import io.troupe.Feed;
+import io.troupe.Mapper;
+import io.troupe.Part;
+import io.troupe.Refused;
+import io.troupe.Schedules;
+import io.troupe.SendOptions;
+import io.troupe.Sent;
+import io.troupe.Stored;
+import io.troupe.Unique;
+import io.troupe.testing.TestNode;
+import io.troupe.testing.TroupeExtension;
+import io.troupe.tests.Purse.Noted;
+import java.io.IOException;
+import java.net.InetSocketAddress;
+import java.time.Duration;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.Set;
+import java.util.UUID;
+import java.util.stream.Collectors;
+import java.util.stream.Stream;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.extension.RegisterExtension;
+
+class ClientTest {
+    static final Unique NAMES = new Unique("username", Purse.class);
+
+    @RegisterExtension
+    static final TroupeExtension TROUPE =
+            new TroupeExtension(Purse.class, NAMES, new Mapper("payments", message -> PurseCommands.add(
+                            message.get("n").longValue())
+                    .to("p")));
+
+    private final Client client = TROUPE.client();
+    private final String id = UUID.randomUUID().toString();
+
+    @Test
+    void aCommandIdTakesEffectOnce() {
+        SendOptions once = new SendOptions().commandId("one");
+        assertFalse(client.send(id, PurseCommands.add(5), once).repeated());
+        assertTrue(client.send(id, PurseCommands.add(5), once).repeated());
+        assertEquals(5, client.query(id, PurseCommands.total()));
+    }
+
+    @Test
+    void failuresHaveTheirCodes() {
+        fails(Code.NOT_FOUND, () -> client.query(id, PurseCommands.total()));
+        client.send(id, PurseCommands.add(5), new SendOptions().expected(0));
+        assertEquals(
+                1,
+                fails(Code.CONFLICT, () -> client.send(id, PurseCommands.add(), new SendOptions().expected(0)))
+                        .seq());
+        assertEquals(
+                Optional.of(new Purse.TooLittle(5)),
+                assertThrows(Refused.class, () -> client.send(id, PurseCommands.add(-6)))
+                        .as(Purse.TooLittle.class));
+        fails(Code.BAD_REQUEST, () -> client.send(id, CommandCall.json("purse", "Remind", Map.of("delay", "P1M"))));
+        fails(Code.TOO_LARGE, () -> client.send(id, PurseCommands.note("x".repeat(2 << 20))));
+    }
+
+    @Test
+    void aCommandThatChangesTheStateLeavesNoTrace() {
+        client.send(id, PurseCommands.add());
+        fails(Code.INTERNAL, () -> client.send(id, PurseCommands.cheat()));
+        assertEquals(1, client.query(id, PurseCommands.total()));
+    }
+
+    @Test
+    void concurrentCallsKeepTheirOrderAndTheirReplies() {
+        for (int round = 0; round < 3; round++) {
+            var results = Stream.generate(() -> client.sendAsync(id, PurseCommands.add()))
+                    .limit(900)
+                    .toList();
+            for (int i = 0; i < 900; i++) {
+                assertEquals(round * 900 + i + 1, results.get(i).join().reply());
+            }
+        }
+        List<Long> seqs = Stream.iterate(1L, seq -> seq + 1).limit(2700).toList();
+        assertEquals(
+                seqs, client.events(Purse.class, id).stream().map(Stored::seq).toList());
+        assertEquals(
+                seqs,
+                client.events("purse", id)
+                        .backwards()
+                        .map(event -> 2701 - event.seq())
+                        .toList());
+        assertEquals(7, client.state(Purse.class, id, 7).cents);
+    }
+
+    @Test
+    void aCallbackMayBlockOnTheClient() {
+        assertEquals(
+                2,
+                client.sendAsync(id, PurseCommands.add())
+                        .thenApply(first -> client.send(id, PurseCommands.add()))
+                        .join()
+                        .reply());
+    }
+
+    @Test
+    void aFeedFiltersAndResumes() {
+        Feed feed = client.feed(Purse.class).tag("money").deletions().from("end");
+        client.send(id, PurseCommands.note("untagged"));
+        Sent<Long> sent = client.send(id, PurseCommands.add(3));
+        Feed.Page page = feed.next(Duration.ofSeconds(30));
+        assertEquals(
+                List.of(sent.position()),
+                page.events().stream().map(Stored::position).toList());
+        assertEquals(List.of(id), client.entities(Purse.class, id).toList());
+        client.send(id, PurseCommands.close());
+        assertEquals(new Deleted(), feed.follow().findFirst().orElseThrow().data());
+        assertEquals(
+                1,
+                client.feed("purse").deletions().from(page.position()).stream().count());
+    }
+
+    @Test
+    void metadataReachesTheCommandAndItsEvent() {
+        client.send(id, PurseCommands.note("by "), new SendOptions().metadata(Map.of("user", "ann")));
+        Stored<Object> event =
+                client.events(Purse.class, id).follow().findFirst().orElseThrow();
+        assertEquals(List.of(new Noted("by ann"), Map.of("user", "ann")), List.of(event.data(), event.metadata()));
+    }
+
+    @Test
+    void aUniqueValueIsClaimedWithItsOwnerOrNotAtAll() {
+        assertEquals("78352bae17eb6789b087bccad1370630", NAMES.id(" Ａnn "));
+        client.together(NAMES.claim("Ann", id), PurseCommands.register("Ann").to(id));
+        Part<?> claim = NAMES.claim("ANN", "other");
+        assertEquals(
+                Optional.of(claim),
+                fails(
+                                Code.REFUSED,
+                                () -> client.together(
+                                        PurseCommands.register("ANN").to("other"), claim))
+                        .failedPart());
+        fails(Code.NOT_FOUND, () -> client.state("purse", "other"));
+        client.together(NAMES.rename("ann", "Bea", id), new SendOptions());
+        assertEquals(
+                List.of("", id, ""),
+                Stream.of("ann", "bea", "cy")
+                        .map(name -> NAMES.owner(client, name).orElse(""))
+                        .toList());
+    }
+
+    @Test
+    void anErasureReplacesMarkedFields() {
+        client.together(NAMES.claim("Eve", id), PurseCommands.register("Eve").to(id));
+        contains("complete", troupe(TROUPE.node().url(), "erase", "purse/" + id, "--why", "test"));
+        contains("erased-", client.state(Purse.class, id).name);
+        assertEquals(Optional.empty(), NAMES.owner(client, "Eve"));
+    }
+
+    @Test
+    void timersAndSchedulesFireByTheNodesClock() {
+        client.send(id, PurseCommands.remind(Duration.ofDays(2)));
+        Schedules schedules = client.schedules();
+        schedules.add("daily", "every 24h", id, PurseCommands.add(10));
+        TROUPE.node().advance(Duration.ofDays(1));
+        assertEquals(List.of(), client.state(Purse.class, id).notes);
+        assertEquals(List.of(schedules.pause("daily")), schedules.list());
+        TROUPE.node().advance(Duration.ofDays(1));
+        assertEquals(List.of("due"), client.state(Purse.class, id).notes);
+        assertEquals(10, client.query(id, PurseCommands.total()));
+        schedules.remove("daily");
+        assertEquals(List.of(), schedules.list());
+    }
+
+    @Test
+    void aMapperReturnsAnAddressedCommand() {
+        JsonNode reply = client.send("0", CommandCall.json("payments", "Map", Map.of("json", "{\"n\":4}")))
+                .reply();
+        assertEquals(
+                "{\"entity\":\"purse/p\",\"command\":\"Add\",\"data\":{\"amount\":4}}",
+                reply.get("json").asText());
+    }
+
+    @Test
+    void effectsReportTheirOutcome() throws IOException {
+        HttpServer echo = HttpServer.create(new InetSocketAddress("127.0.0.1", 0), 0);
+        echo.createContext("/", exchange -> {
+            byte[] body = exchange.getRequestBody().readAllBytes();
+            exchange.sendResponseHeaders(200, body.length);
+            exchange.getResponseBody().write(body);
+            exchange.close();
+        });
+        echo.start();
+        String host = "127.0.0.1:" + echo.getAddress().getPort();
+        try (TestNode node = TestNode.startWith(List.of("--effects-allow", host), Purse.class, new Errands())) {
+            node.client().send(id, PurseCommands.mail("http://" + host));
+            node.client().send(id, PurseCommands.ask("http://" + host));
+            assertEquals(
+                    Set.of(new Noted("mail true {\"cents\":0}"), new Noted("saga true [1]")),
+                    node.client()
+                            .events(Purse.class, id)
+                            .follow()
+                            .map(Stored::data)
+                            .filter(Noted.class::isInstance)
+                            .limit(2)
+                            .collect(Collectors.toSet()));
+        } finally {
+            echo.stop(0);
+        }
+    }
+}

@@ -1,0 +1,149 @@
+package io.troupe.tests;
+
+import static io.troupe.tests.Support.PATIENCE;
+import static io.troupe.tests.Support.fails;
+import static io.troupe.tests.Support.troupe;
+import static io.troupe.tests.Support.until;
+import static java.nio.charset.StandardCharsets.UTF_8;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertNotNull;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import com.fasterxml.jackson.databind.JsonNode;
+import io.troupe.Client;
+import io.troupe.Code;
+import io.troupe.Worker;
+import io.troupe.internal.json.Json;
+import io.troupe.internal.wire.Buffer;
+import io.troupe.internal.wire.Call;
+import io.troupe.internal.wire.Cluster;
+import io.troupe.internal.wire.Endpoint;
+import java.io.File;
+import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.security.MessageDigest;
+import java.util.ArrayList;
+import java.util.Base64;
+import java.util.Collections;
+import java.util.HexFormat;
+import java.util.List;
+import java.util.concurrent.CompletableFuture;
+import java.util.regex.Pattern;
+import java.util.stream.IntStream;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
+
+class ClusterTest {
+    private final List<Process> nodes = new ArrayList<>();
+
+    @TempDir
+    Path directory;
+
+    @AfterEach
+    void stopNodes() {
+        nodes.forEach(node -> node.destroyForcibly().onExit().join());
+    }
+
+    /** Starts a node on free ports, and returns its URL. */
+    private String start(String scheme, String... options) throws IOException {
+        ProcessBuilder builder =
+                new ProcessBuilder(System.getenv().getOrDefault("TROUPED", "trouped"), "--data", data(nodes.size()));
+        builder.command()
+                .addAll(List.of(
+                        ("--examples no --shards 6 --http none --rpc " + scheme + "://127.0.0.1:0").split(" ")));
+        builder.command().addAll(List.of(options));
+        Process node =
+                builder.redirectError(new File(data(nodes.size()) + ".log")).start();
+        nodes.add(node);
+        String ready = node.inputReader().readLine();
+        assertNotNull(ready, Files.readString(Path.of(data(nodes.size() - 1) + ".log")));
+        return ready.split(" ")[1];
+    }
+
+    private String data(int node) {
+        return directory.resolve("n" + node).toString();
+    }
+
+    @Test
+    void commandsTakeEffectOnceThroughRoutingAndAKill() throws IOException {
+        String first = start("tcp");
+        String urls = String.join(",", first, start("tcp", "--join", first), start("tcp", "--join", first));
+        until("each node is a voter of all groups, and leads some", () -> {
+            JsonNode status = Json.parse(troupe(first, "cluster", "status", "--json")
+                    .lines()
+                    .findFirst()
+                    .orElseThrow()
+                    .getBytes(UTF_8));
+            return Collections.frequency(status.findValuesAsText("voter"), "true") == 21
+                    && !status.findValuesAsText("leaders").contains("0");
+        });
+        try (Worker worker = Worker.builder(Purse.class).nodes(first).start().awaitReady(PATIENCE);
+                Client client = Client.builder().nodes(urls).timeout(PATIENCE).build();
+                Cluster raw = new Cluster(new Endpoint(first, "", ""))) {
+            until(
+                    "no call is forwarded",
+                    () -> IntStream.range(0, 40)
+                                    .mapToObj(i -> raw.call(
+                                                    new Call(
+                                                                    Call.Kind.COMMAND,
+                                                                    "purse",
+                                                                    "r".repeat(i + 1),
+                                                                    "Add",
+                                                                    Buffer.EMPTY)
+                                                            .json()
+                                                            .routed(),
+                                                    60_000)
+                                            .checked())
+                                    .filter(answer -> answer.fields().has(14))
+                                    .count()
+                            == 0);
+            var results = IntStream.range(0, 4000)
+                    .mapToObj(i -> client.sendAsync("p" + i % 40, PurseCommands.add()))
+                    .toList();
+            results.get(200).join();
+            nodes.get(0).destroyForcibly();
+            results.forEach(CompletableFuture::join);
+            for (int i = 0; i < 40; i++) {
+                assertEquals(100, client.query("p" + i, PurseCommands.total()));
+            }
+            assertTrue(worker.isReady());
+        }
+    }
+
+    @Test
+    void tlsNeedsTheRightAuthorityAndToken() throws Exception {
+        String url = start("tls+tcp", "--tls", "auto");
+        String pem = data(0) + "/tls/ca.pem";
+        String token = Pattern.compile("troupe_[0-9a-f]{48}")
+                .matcher(troupe("ipc://" + data(0) + "/local.sock", "token", "add", "test", "--preset", "admin"))
+                .results()
+                .findFirst()
+                .orElseThrow()
+                .group();
+        byte[] der =
+                Base64.getMimeDecoder().decode(Files.readString(Path.of(pem)).replaceAll("-----.*", ""));
+        String fingerprint = "sha256:"
+                + HexFormat.of().formatHex(MessageDigest.getInstance("SHA-256").digest(der));
+        try (Worker worker = Worker.builder(Purse.class)
+                .nodes(url)
+                .ca(pem)
+                .token(token)
+                .start()
+                .awaitReady(PATIENCE)) {
+            assertEquals(1, add(url, fingerprint, token));
+            assertTrue(worker.isReady());
+            fails(Code.UNAUTHENTICATED, () -> add(url, pem, "troupe_" + "0".repeat(48)));
+            fails("not trusted", () -> add(url, "sha256:" + "0".repeat(64), token));
+            fails("not trusted", () -> add(url, "", token));
+        }
+        fails("unencrypted", () -> new Endpoint("tcp://node.invalid:7470", token, ""));
+    }
+
+    private static long add(String url, String ca, String token) {
+        try (Client client = Client.builder().nodes(url).ca(ca).token(token).build()) {
+            return client.send("a", PurseCommands.add()).reply();
+        }
+    }
+}

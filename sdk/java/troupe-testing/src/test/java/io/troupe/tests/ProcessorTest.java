@@ -1,0 +1,102 @@
+package io.troupe.tests;
+
+import static io.troupe.tests.Support.contains;
+import static java.nio.charset.StandardCharsets.UTF_8;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import io.troupe.internal.Reflection;
+import io.troupe.internal.model.CodeDigest;
+import io.troupe.processor.TroupeProcessor;
+import java.io.IOException;
+import java.io.StringWriter;
+import java.net.URL;
+import java.net.URLClassLoader;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.util.Collections;
+import java.util.List;
+import java.util.regex.Pattern;
+import java.util.stream.Collectors;
+import java.util.stream.Stream;
+import javax.tools.ToolProvider;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
+
+class ProcessorTest {
+    @TempDir
+    Path directory;
+
+    private String compile(String source, String... options) throws IOException {
+        Path file = Files.writeString(directory.resolve("App.java"), source);
+        var compiler = ToolProvider.getSystemJavaCompiler();
+        StringWriter errors = new StringWriter();
+        try (var files = compiler.getStandardFileManager(null, null, UTF_8)) {
+            var task = compiler.getTask(
+                    errors,
+                    files,
+                    null,
+                    Stream.concat(Stream.of(options), Stream.of("-d", directory.toString()))
+                            .toList(),
+                    null,
+                    files.getJavaFileObjects(file));
+            task.setProcessors(List.of(new TroupeProcessor()));
+            task.call();
+        }
+        return errors.toString();
+    }
+
+    /** Each line with a comment must have that error, and no other line may have one. */
+    @Test
+    void reportsEachMistakeAtItsLine() throws IOException {
+        List<String> lines = Files.readAllLines(Path.of("src/test/resources/mistakes.txt"));
+        String errors = compile(String.join("\n", lines));
+        for (int i = 0; i < lines.size(); i++) {
+            String place = "App.java:" + (i + 1) + ": error";
+            String found = errors.lines().filter(line -> line.contains(place)).collect(Collectors.joining());
+            String[] parts = lines.get(i).split(" // ");
+            if (parts.length > 1) {
+                contains(parts[1], found);
+            } else {
+                assertEquals("", found);
+            }
+        }
+    }
+
+    @Test
+    void theManualsExamplesCompileAndPass() throws Exception {
+        String manual = Files.readString(Path.of("../../../docs/java.md"));
+        String members = Pattern.compile("(?s)```java\n(.*?)```")
+                .matcher(manual)
+                .results()
+                .map(block -> block.group(1))
+                .collect(Collectors.joining());
+        assertEquals("", compile(Files.readString(Path.of("src/test/resources/manual-imports.txt")) + members));
+        try (var loader = new URLClassLoader(new URL[] {directory.toUri().toURL()})) {
+            Class<?> tests = loader.loadClass("ShowTest");
+            assertEquals(3, Reflection.methods(tests, Test.class).size());
+            Reflection.methods(tests, Test.class)
+                    .forEach(test -> Reflection.invoke(
+                            test, Reflection.constructor(tests).apply(null)));
+        }
+    }
+
+    private List<String> digests(String name, int factor) throws Exception {
+        String source = "@Deprecated(since = \"%s\") class App { int f() { return Near.f(); } }"
+                + " class Near { static int f() { return Far.f(); } } class Far { static int f() { return %d; } }";
+        assertEquals("", compile(source.formatted(name, factor)));
+        try (var loader = new URLClassLoader(new URL[] {directory.toUri().toURL()})) {
+            return List.of(
+                    CodeDigest.ofAggregate(loader.loadClass("App")),
+                    CodeDigest.ofConsumer(loader.loadClass("App"), name));
+        }
+    }
+
+    @Test
+    void aDigestFollowsHelpersButNotAConsumersName() throws Exception {
+        List<String> first = digests("billing", 1);
+        assertEquals(first, digests("billing", 1));
+        assertTrue(Collections.disjoint(first, digests("billing", 2)));
+        assertEquals(first.get(1), digests("invoicing", 1).get(1));
+    }
+}

@@ -1,0 +1,159 @@
+package io.troupe.tests;
+
+import static io.troupe.tests.Support.PATIENCE;
+import static io.troupe.tests.Support.contains;
+import static io.troupe.tests.Support.fails;
+import static io.troupe.tests.Support.troupe;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import io.troupe.Code;
+import io.troupe.Deleted;
+import io.troupe.Follows;
+import io.troupe.JdbcProjection;
+import io.troupe.On;
+import io.troupe.Position;
+import io.troupe.Projection;
+import io.troupe.Sql;
+import io.troupe.Stored;
+import io.troupe.Worker;
+import io.troupe.internal.projections.Database;
+import io.troupe.testing.ProjectionFixture;
+import io.troupe.testing.TroupeExtension;
+import io.troupe.tests.Purse.Added;
+import io.troupe.tests.Purse.Noted;
+import java.nio.file.Path;
+import java.sql.DriverManager;
+import java.sql.SQLException;
+import java.time.Duration;
+import java.util.List;
+import java.util.Random;
+import org.junit.jupiter.api.Assumptions;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.extension.RegisterExtension;
+import org.junit.jupiter.api.io.TempDir;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.ValueSource;
+
+class ProjectionTest {
+    private static final String SETUP = "CREATE TABLE sums (id TEXT, cents INT)";
+
+    @RegisterExtension
+    final TroupeExtension bed = new TroupeExtension(Purse.class);
+
+    @TempDir
+    Path directory;
+
+    private String url;
+
+    @Projection(value = "sums", setup = SETUP, reset = "DROP TABLE sums", parks = true)
+    @Follows(Purse.class)
+    static class Sums {
+        volatile long poison = 13;
+        int factor = 1;
+
+        @On
+        void added(Stored<Added> event, Sql db) throws SQLException {
+            db.update("INSERT INTO sums VALUES (?, ?)", event.id(), event.data().cents() * factor);
+            if (event.data().cents() == poison) {
+                db.connection().commit();
+            }
+        }
+
+        @On
+        void deleted(Stored<Deleted> event, Sql db) {
+            db.update("DELETE FROM sums WHERE id = ?", event.id());
+        }
+    }
+
+    @Projection(value = "sums", version = 2, setup = SETUP, reset = "DROP TABLE sums", parallel = true)
+    @Follows(Purse.class)
+    static class Tenfold extends Sums {
+        Tenfold() {
+            factor = 10;
+        }
+    }
+
+    private void open(String dialect) {
+        url = "jdbc:sqlite:" + directory.resolve("test.db");
+        if (dialect.equals("postgresql")) {
+            String server = System.getenv("TROUPE_TEST_POSTGRES");
+            Assumptions.assumeTrue(server != null, "make test-java starts a server");
+            String schema = "s" + Long.toHexString(new Random().nextLong());
+            url = server + "&currentSchema=" + schema;
+            try (Database db = new Database(() -> DriverManager.getConnection(url))) {
+                db.update("CREATE SCHEMA " + schema);
+            }
+        }
+    }
+
+    private String rows() {
+        try (Database db = new Database(() -> DriverManager.getConnection(url))) {
+            return db.query("SELECT cents FROM sums ORDER BY cents").toString();
+        }
+    }
+
+    private Position add(String id, long cents) {
+        return bed.client().send(id, PurseCommands.add(cents)).position();
+    }
+
+    private Worker serve(JdbcProjection projection) {
+        return Worker.builder(projection).nodes(bed.node().url()).start();
+    }
+
+    @ParameterizedTest
+    @ValueSource(strings = {"sqlite", "postgresql"})
+    void resumesAndRebuildsWithEachEventOnce(String dialect) {
+        open(dialect);
+        var first = new JdbcProjection(new Sums(), url);
+        var second = new JdbcProjection(new Tenfold(), url);
+        try (Worker worker = serve(first)) {
+            first.await(add("a", 1), PATIENCE);
+            assertTrue(worker.isReady());
+        }
+        Position last = add("b", 2);
+        fails(Code.TIMEOUT, () -> first.await(last, Duration.ofMillis(1)));
+        try (Worker old = serve(first)) {
+            first.await(last, PATIENCE);
+            assertEquals("[[1], [2]]", rows());
+            try (Worker next = serve(second)) {
+                second.await(last, PATIENCE);
+                second.await(add("a", 3), PATIENCE);
+                assertEquals("[[10], [20], [30]]", rows());
+                assertFalse(old.onExit().isDone() || next.onExit().isDone());
+            }
+        }
+    }
+
+    @ParameterizedTest
+    @ValueSource(strings = {"sqlite", "postgresql"})
+    void parksRedrivesAndForgets(String dialect) {
+        open(dialect);
+        Sums sums = new Sums();
+        var projection = new JdbcProjection(sums, url);
+        List<Position> sent = List.of(add("a", 13), add("a", 1), add("b", 13), add("b", 2));
+        try (Worker worker = serve(projection)) {
+            sent.forEach(position -> projection.await(position, PATIENCE));
+            assertEquals("[[1], [2]]", rows());
+            contains("must not commit", troupe(bed.node().url(), "projection", "parked", "sums"));
+            contains("\"failed\":2", troupe(bed.node().url(), "projection", "redrive", "sums"));
+            projection.await(bed.client().send("b", PurseCommands.close()).position(), PATIENCE);
+            sums.poison = 0;
+            contains("\"applied\":1", troupe(bed.node().url(), "projection", "redrive", "sums"));
+            assertEquals("[[1], [13]]", rows());
+            assertTrue(worker.isReady());
+        }
+    }
+
+    @Test
+    void theKitAppliesEventsAndRejectsSlips() {
+        try (var kit = new ProjectionFixture(new Sums(), "jdbc:sqlite::memory:")) {
+            Sql db = kit.given(Purse.class, "a", new Added(5, "EUR")).sql();
+            assertEquals(List.of(List.of("a", 5)), db.query("SELECT * FROM sums"));
+            fails("do not fit", () -> db.update("INSERT INTO sums VALUES (?, ?)", "a"));
+            fails("a call of its own", () -> db.update("DELETE FROM sums; DROP TABLE sums"));
+            fails("not a value of SQL", () -> db.update("DELETE FROM sums WHERE id = ?", new Noted("a")));
+        }
+    }
+}
