@@ -45,7 +45,7 @@ WIDTH = 22
 def arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("rows", nargs="*", default=["*"], metavar="ROW", help="names or patterns (default: all)")
-    parser.add_argument("--language", action="append", metavar="NAME|DIR", help="repeat for more (default: all here)")
+    parser.add_argument("--language", action="append", metavar="NAME|DIR", help="repeat for more (default: not java)")
     parser.add_argument("--release", type=Path, default=TREE, metavar="TREE",
                         help="the built checkout or the installation to test (default: this one)")
     parser.add_argument("--short", action="store_true", help="leave out some protocol rows, as CI does")
@@ -99,7 +99,8 @@ def explain(title: str, deploy: Played) -> None:
 def main() -> int:
     args = arguments()
     directories = [HERE / name for name in args.language or []] or [
-        manifest.parent for manifest in sorted(HERE.glob("*/language.json"), key=lambda path: path.parent.name == "c")]
+        manifest.parent for manifest in sorted(HERE.glob("*/language.json"), key=lambda path: path.parent.name == "c")
+        if manifest.parent.name != "java"]  # It needs Maven: make conformance-java.
     for directory in directories:
         if not (directory / "language.json").exists():
             sys.exit(f"{directory} has no language.json; give a name from {HERE}, or an absolute path")

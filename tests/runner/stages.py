@@ -284,7 +284,7 @@ def stage_java(driver):
     """The Java package's tests and Checkstyle, and a few rows of `make conformance-java`."""
     driver.build()
     run = driver.execute(["make", "--no-print-directory", "test-java"], "java", 900)
-    rows = ["tests/conformance/run.py", "--language", "java", "helper-corrected", "evicted"]
+    rows = ["tests/conformance/run.py", "--language", "java", "helper-corrected", "values", "evicted"]
     return driver.script_cases("sdk/java", run) + driver.script_cases(
         "tests/conformance/java", driver.execute([sys.executable, *rows], "conformance-java", 600, SCRIPT_ENV))
 

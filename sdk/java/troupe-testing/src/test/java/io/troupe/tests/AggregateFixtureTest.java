@@ -5,6 +5,7 @@ import static io.troupe.tests.Support.fails;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 
 import io.troupe.Aggregate;
+import io.troupe.Code;
 import io.troupe.Command;
 import io.troupe.Evolve;
 import io.troupe.Refused;
@@ -15,10 +16,13 @@ import io.troupe.tests.Purse.Noted;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Comparator;
+import java.util.EnumMap;
+import java.util.EnumSet;
 import java.util.List;
 import java.util.Map;
 import java.util.PriorityQueue;
 import java.util.Queue;
+import java.util.Set;
 import java.util.TreeMap;
 import java.util.concurrent.atomic.AtomicInteger;
 import org.junit.jupiter.api.Test;
@@ -32,6 +36,8 @@ class AggregateFixtureTest {
         List<String> first = new ArrayList<>();
         List<String> second = new ArrayList<>();
         Queue<String> queue;
+        Set<Code> codes = EnumSet.of(Code.OK);
+        Map<Code, Long> byCode = new EnumMap<>(Map.of(Code.OK, 1L));
 
         @Command
         Noted act(String how) {

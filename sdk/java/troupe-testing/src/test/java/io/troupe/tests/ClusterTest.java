@@ -57,9 +57,13 @@ class ClusterTest {
         Process node =
                 builder.redirectError(new File(data(nodes.size()) + ".log")).start();
         nodes.add(node);
-        String ready = node.inputReader().readLine();
+        String ready = node.inputReader()
+                .lines()
+                .filter(line -> line.startsWith("ready"))
+                .findFirst()
+                .orElse(null);
         assertNotNull(ready, Files.readString(Path.of(data(nodes.size() - 1) + ".log")));
-        return ready.split(" ")[1];
+        return ready.replaceFirst(".* (\\S*tcp://[\\d.:]+).*", "$1");
     }
 
     private String data(int node) {

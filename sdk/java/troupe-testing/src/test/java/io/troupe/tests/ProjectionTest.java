@@ -137,10 +137,10 @@ class ProjectionTest {
             sent.forEach(position -> projection.await(position, PATIENCE));
             assertEquals("[[1], [2]]", rows());
             contains("must not commit", troupe(bed.node().url(), "projection", "parked", "sums"));
-            contains("\"failed\":2", troupe(bed.node().url(), "projection", "redrive", "sums"));
+            contains("failed 2", troupe(bed.node().url(), "projection", "redrive", "sums"));
             projection.await(bed.client().send("b", PurseCommands.close()).position(), PATIENCE);
             sums.poison = 0;
-            contains("\"applied\":1", troupe(bed.node().url(), "projection", "redrive", "sums"));
+            contains("applied 1,", troupe(bed.node().url(), "projection", "redrive", "sums"));
             assertEquals("[[1], [13]]", rows());
             assertTrue(worker.isReady());
         }

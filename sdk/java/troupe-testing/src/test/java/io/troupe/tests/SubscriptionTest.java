@@ -65,7 +65,7 @@ class SubscriptionTest {
             Stream.of("1", "2", "poison", "4").forEach(text -> node.client().send("a", PurseCommands.note(text)));
             try (Worker worker =
                     Worker.builder(latest).nodes(node.url()).start().awaitReady(PATIENCE)) {
-                until("it stops", () -> troupe(node.url(), "projection", "status", "latest")
+                until("it stops", () -> troupe(node.url(), "projection", "status", "latest", "--json")
                         .contains("\"stopped\""));
                 contains("purse/a event 3", troupe(node.url(), "projection", "status", "latest"));
                 troupe(node.url(), "projection", "skip", "latest");

@@ -14,6 +14,8 @@ import java.util.ArrayDeque;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.Collection;
+import java.util.EnumMap;
+import java.util.EnumSet;
 import java.util.HashMap;
 import java.util.LinkedHashMap;
 import java.util.LinkedHashSet;
@@ -213,6 +215,18 @@ public final class Codecs {
         }
         if (initial instanceof TreeSet<?> sorted && value instanceof Set<?> items) {
             Set<Object> copy = Reflection.cast(new TreeSet<>(sorted.comparator()));
+            copy.addAll(items);
+            return copy;
+        }
+        if (initial instanceof EnumMap<?, ?> keyed && value instanceof Map<?, ?> entries) {
+            Map<Object, Object> copy = Reflection.cast(keyed.clone());
+            copy.clear();
+            copy.putAll(entries);
+            return copy;
+        }
+        if (initial instanceof EnumSet<?> constants && value instanceof Set<?> items) {
+            Set<Object> copy = Reflection.cast(constants.clone());
+            copy.clear();
             copy.addAll(items);
             return copy;
         }

@@ -15,6 +15,7 @@ import java.util.concurrent.ScheduledFuture;
 import java.util.concurrent.ThreadLocalRandom;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicReference;
+import java.util.stream.Stream;
 
 /**
  * Sends calls to a cluster, with retries and failover as docs/protocol.md specifies. Any thread may use it.
@@ -153,7 +154,7 @@ public final class Cluster implements AutoCloseable {
                 });
     }
 
-    private void learn(JsonNode members) {
+    private synchronized void learn(JsonNode members) {
         Set<Address> found = new LinkedHashSet<>(endpoint.seeds());
         for (JsonNode member : members) {
             try {
@@ -164,7 +165,19 @@ public final class Cluster implements AutoCloseable {
                 // The other nodes forward to this one.
             }
         }
-        nodes = List.copyOf(found);
+        nodes = found.stream().filter(nodes::contains).toList();
+        // Behind a load balancer the nodes' own addresses may be silent, and each would delay a failover.
+        for (Address node : found) {
+            if (!nodes.contains(node)) {
+                lane(node).askRoute().thenAccept(answer -> add(node, answer));
+            }
+        }
+    }
+
+    private synchronized void add(Address node, Answer ping) {
+        if (ping.code() == Code.OK) {
+            nodes = Stream.concat(nodes.stream(), Stream.of(node)).distinct().toList();
+        }
     }
 
     @Override

@@ -10,6 +10,7 @@ import java.util.Deque;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.concurrent.CompletableFuture;
 
 /**
  * The calls that share a connection to one node. One thread connects and writes, and another reads.
@@ -70,6 +71,15 @@ final class Lane {
         if (!enqueue(call)) {
             fail(List.of(call), Code.UNAVAILABLE, "the client was closed", false);
         }
+    }
+
+    /** Asks this very node for its route, without a retry. */
+    CompletableFuture<Answer> askRoute() {
+        Call ping = new Call(Call.Kind.PING, "", "", "route", Buffer.EMPTY).apart(0);
+        ping.attemptMs = 2000;
+        ping.deadlineMs = Threads.nowMs() + ping.attemptMs;
+        add(ping);
+        return ping.answer;
     }
 
     private synchronized boolean enqueue(Call call) {

@@ -74,12 +74,10 @@ final class Routes {
         byShard.put(shardOf(call), leader);
         if (!leader.isUsable() && Threads.nowMs() - leader.dialedMs >= REDIAL_MS) {
             leader.dialedMs = Threads.nowMs();
-            Call ping = new Call(Call.Kind.PING, "", "", "route", Buffer.EMPTY).apart(0);
-            ping.attemptMs = REDIAL_MS;
-            ping.deadlineMs = leader.dialedMs + REDIAL_MS;
-            ping.answer.thenAccept(answer ->
-                    leader.confirmed = Arrays.equals(answer.fields().bytes(14), route) ? leader.lane.link() : null);
-            leader.lane.add(ping);
+            leader.lane
+                    .askRoute()
+                    .thenAccept(answer -> leader.confirmed =
+                            Arrays.equals(answer.fields().bytes(14), route) ? leader.lane.link() : null);
         }
     }
 
