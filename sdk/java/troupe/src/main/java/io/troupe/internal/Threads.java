@@ -1,5 +1,6 @@
 package io.troupe.internal;
 
+import java.util.concurrent.Executor;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 import java.util.concurrent.ScheduledExecutorService;
@@ -33,12 +34,15 @@ public final class Threads {
     }
 
     /** Returns an executor with virtual threads if the JVM has them, and otherwise the pool. */
-    public static ExecutorService lightweight() {
+    public static Executor lightweight() {
         try {
             return (ExecutorService)
                     Executors.class.getMethod("newVirtualThreadPerTaskExecutor").invoke(null);
         } catch (ReflectiveOperationException beforeJava21) {
-            return POOL;
+            // Starting a platform thread blocks. Another thread does that, so that the caller keeps feeding the
+            // earlier tasks, whose threads are then reused.
+            Executor starter = Executors.newSingleThreadExecutor(named("starter"));
+            return task -> starter.execute(() -> POOL.execute(task));
         }
     }
 
