@@ -120,11 +120,11 @@ public final class Client implements AutoCloseable {
     /** Sends a command with options, without waiting. */
     public <R> CompletableFuture<Sent<R>> sendAsync(String id, CommandCall<R> command, SendOptions options) {
         Transaction single = new Transaction(List.of(new Part<>(id, command, options.expected)));
-        Call call = single.call().withCallbacks();
+        Call call = single.call();
         String commandId = identify(call, options);
         return cluster.submit(call, limit(options.timeoutMs))
-                .thenApply(answer ->
-                        Reflection.cast(single.results(answer, commandId).get(0)));
+                .thenApplyAsync(
+                        answer -> Reflection.cast(single.results(answer, commandId).get(0)), Threads.CALLBACKS);
     }
 
     /**

@@ -22,6 +22,6 @@ public @interface ProcessManager {
     /** Returns how long results and failures are kept, such as "P30D". By default that is 1 and 7 days. */
     String keep() default "";
 
-    /** Returns how many steps may run at once in each worker. */
+    /** Returns how many attempts of each step may run at once in each worker. */
     int threads() default 32;
 }

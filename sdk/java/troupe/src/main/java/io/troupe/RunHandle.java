@@ -68,9 +68,7 @@ public final class RunHandle {
         Message listing =
                 ended(Arguments.positiveMs("timeout", timeout)).checked().message();
         List<byte[]> results = new ArrayList<>();
-        if (!listing.has(1) && listing.has(3)) {
-            throw new TroupeException(Code.NOT_FOUND, this + " is too old for its result to be known");
-        }
+        checkKnown(listing);
         for (Message run : listing.messages(1)) {
             String state = run.text(10);
             String why = this + " has ended as " + state + ": " + run.text(11);
@@ -96,7 +94,7 @@ public final class RunHandle {
             Answer answer = ended(1);
             boolean isQueued = answer.code() == Code.TIMEOUT;
             if (!isQueued) {
-                answer.checked();
+                checkKnown(answer.checked().message());
             }
             return listed().orElse(new Status(isQueued ? "queued" : "done", answer.error(), false, List.of()));
         });
@@ -105,6 +103,12 @@ public final class RunHandle {
     /** Throws {@link RunException.Cancelled} in the run unless it has ended, and does not wait. */
     public void cancel() {
         client.service(Call.Kind.COMMAND, "$runs", shard(), "Cancel", ask());
+    }
+
+    private void checkKnown(Message listing) {
+        if (!listing.has(1) && listing.has(3)) {
+            throw new TroupeException(Code.NOT_FOUND, this + " is too old for its result to be known");
+        }
     }
 
     private Optional<Status> listed() {

@@ -106,10 +106,15 @@ public final class Saga {
 
     /** Runs an action with options. Throws {@link RunException.StepFailed} after its tries or its timeout. */
     public void step(String name, StepOptions options, Step.Action action) {
-        step(name, JsonNode.class, options, step -> {
+        step(name, JsonNode.class, options, new ActionTask(action));
+    }
+
+    private record ActionTask(Step.Action action) implements Step.Task<JsonNode> {
+        @Override
+        public JsonNode call(Step step) throws Exception {
             action.run(step);
             return null;
-        });
+        }
     }
 
     /** Runs a task until it returns, and records its result. A replay gets the result without a call. */
@@ -134,9 +139,10 @@ public final class Saga {
                 return Reflection.cast(StepResult.decode(codec, outcome.payload()));
             });
             operation.fields().number(10, options.timeoutMs).message(14, options.encode());
+            Object function = task instanceof ActionTask wrapper ? wrapper.action : task;
             return operation
                     .flag(Operation.SHIELDED, options.shielded)
-                    .running(task, value -> StepResult.encode(codec, value));
+                    .running(task, function.getClass(), value -> StepResult.encode(codec, value));
         });
     }
 

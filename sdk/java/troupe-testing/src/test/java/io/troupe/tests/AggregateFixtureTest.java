@@ -15,15 +15,21 @@ import io.troupe.tests.Purse.Added;
 import io.troupe.tests.Purse.Noted;
 import java.time.Duration;
 import java.util.ArrayList;
+import java.util.Collections;
 import java.util.Comparator;
 import java.util.EnumMap;
 import java.util.EnumSet;
+import java.util.HashMap;
+import java.util.HashSet;
+import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.PriorityQueue;
 import java.util.Queue;
 import java.util.Set;
+import java.util.SortedSet;
 import java.util.TreeMap;
+import java.util.TreeSet;
 import java.util.concurrent.atomic.AtomicInteger;
 import org.junit.jupiter.api.Test;
 
@@ -36,6 +42,10 @@ class AggregateFixtureTest {
         List<String> first = new ArrayList<>();
         List<String> second = new ArrayList<>();
         Queue<String> queue;
+        Set<String> seen = new HashSet<>();
+        SortedSet<Noted> sorted = new TreeSet<>(Comparator.comparing(Noted::text));
+        List<byte[]> blobs = new ArrayList<>();
+        Map<String, Integer> recent;
         Set<Code> codes = EnumSet.of(Code.OK);
         Map<Code, Long> byCode = new EnumMap<>(Map.of(Code.OK, 1L));
 
@@ -59,7 +69,12 @@ class AggregateFixtureTest {
 
         @Evolve
         void on(Noted event) {
+            seen.add(event.text());
+            sorted.add(event);
             switch (event.text()) {
+                case "hash" -> recent = new HashMap<>();
+                case "lru" -> recent = new LinkedHashMap<>(4, 1, true);
+                case "blob" -> blobs.addAll(Collections.nCopies(2, new byte[1]));
                 case "alias" -> second = first;
                 case "heap" -> queue = new PriorityQueue<>();
                 case "clock" -> counts.put("clock", CLOCK.incrementAndGet());
@@ -127,5 +142,39 @@ class AggregateFixtureTest {
                         fails(error, () -> given(Sloppy.class, new Noted("a")).when(SloppyCommands.act(how))));
         fails("stores nothing", () -> given(Sloppy.class).when(SloppyCommands.replyOnly()));
         fails("cannot send a command of purse", () -> given(Sloppy.class).when(SloppyCommands.foreign()));
+    }
+
+    @Test
+    void aSnapshotChangesNoOrder() {
+        Sloppy state = given(Sloppy.class, new Noted("b"), new Noted("a")).state();
+        assertEquals(List.of("b", "a"), List.copyOf(state.seen));
+        assertEquals(new Noted("a"), state.sorted.first());
+        fails("another order", () -> given(Sloppy.class).when(SloppyCommands.act("hash")));
+        fails("another order", () -> given(Sloppy.class).when(SloppyCommands.act("lru")));
+        fails("shares a mutable", () -> given(Sloppy.class).when(SloppyCommands.act("blob")));
+    }
+
+    @Aggregate("sharing")
+    static class Sharing {
+        record Box(List<String> items) {}
+
+        private static final Box EMPTY = new Box(new ArrayList<>());
+
+        Box box = EMPTY;
+
+        @Command
+        Noted note(String text) {
+            return new Noted(text);
+        }
+
+        @Evolve
+        void on(Noted event) {
+            box.items().add(event.text());
+        }
+    }
+
+    @Test
+    void entitiesShareNothingAtAnyDepth() {
+        fails("share a mutable object in field box", () -> given(Sharing.class));
     }
 }

@@ -34,6 +34,9 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
 import java.util.UUID;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicInteger;
 import java.util.stream.Collectors;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.Test;
@@ -218,5 +221,23 @@ class ClientTest {
         } finally {
             echo.stop(0);
         }
+    }
+
+    @Test
+    void aCallbackMayWaitForAnotherCommand() throws Exception {
+        CompletableFuture<Void> all = new CompletableFuture<>();
+        AtomicInteger left = new AtomicInteger(50);
+        Thread caller = Thread.currentThread();
+        for (int i = 0; i < 50; i++) {
+            client.sendAsync("callbacks", PurseCommands.add()).thenRun(() -> {
+                if (left.decrementAndGet() == 0) {
+                    all.complete(null);
+                } else if (Thread.currentThread() != caller) {
+                    all.join();
+                }
+            });
+        }
+        all.get(Support.PATIENCE.toSeconds(), TimeUnit.SECONDS);
+        assertEquals(50, client.state(Purse.class, "callbacks").cents);
     }
 }

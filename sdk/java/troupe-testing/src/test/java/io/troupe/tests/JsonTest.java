@@ -16,6 +16,7 @@ import io.troupe.internal.json.Mismatch;
 import java.math.BigDecimal;
 import java.time.Duration;
 import java.time.Instant;
+import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
@@ -121,5 +122,17 @@ class JsonTest {
         assertEquals(
                 Optional.of(new Purse.Noted("a [b")),
                 Refused.parse(text, new byte[0]).as(Purse.Noted.class));
+    }
+
+    @Union(tag = "by")
+    sealed interface Way {}
+
+    record Road(LinkedHashSet<String> stops) implements Way {}
+
+    @Test
+    void keepsADeclaredOrderAndTheTagOfALoneMember() {
+        assertEquals(
+                "{\"stops\":[\"b\",\"a\"],\"by\":\"Road\"}",
+                Json.text(new Road(new LinkedHashSet<>(List.of("b", "a")))));
     }
 }

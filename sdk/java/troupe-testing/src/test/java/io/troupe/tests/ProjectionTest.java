@@ -59,6 +59,11 @@ class ProjectionTest {
             if (event.data().cents() == poison) {
                 db.connection().commit();
             }
+            if (event.data().cents() == 99) {
+                try (var statement = db.connection().createStatement()) {
+                    fails("nowhere", () -> statement.execute("SELECT * FROM nowhere"));
+                }
+            }
         }
 
         @On
@@ -153,7 +158,21 @@ class ProjectionTest {
             assertEquals(List.of(List.of("a", 5)), db.query("SELECT * FROM sums"));
             fails("do not fit", () -> db.update("INSERT INTO sums VALUES (?, ?)", "a"));
             fails("a call of its own", () -> db.update("DELETE FROM sums; DROP TABLE sums"));
+            fails("a call of its own", () -> db.update("DELETE FROM sums WHERE id = 'x'; DROP TABLE sums"));
+            assertEquals(0, db.update("DELETE FROM sums /* a; b */ WHERE id = 'x; y'"));
             fails("not a value of SQL", () -> db.update("DELETE FROM sums WHERE id = ?", new Noted("a")));
+        }
+    }
+
+    @Test
+    void anErrorThatAMethodHidesIsBlamedOnItsEvent() {
+        open("postgresql");
+        var projection = new JdbcProjection(new Sums(), url);
+        List<Position> sent = List.of(add("a", 99), add("a", 1));
+        try (Worker worker = serve(projection)) {
+            projection.await(sent.get(1), PATIENCE);
+            assertEquals("[[1]]", rows());
+            assertTrue(worker.isReady());
         }
     }
 }

@@ -6,15 +6,22 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 
 import io.troupe.Code;
+import io.troupe.Follows;
+import io.troupe.On;
+import io.troupe.ProcessManager;
 import io.troupe.Refused;
 import io.troupe.RunException;
 import io.troupe.RunHandle;
+import io.troupe.Saga;
+import io.troupe.Stored;
+import io.troupe.Worker;
 import io.troupe.testing.SagaFixture;
 import io.troupe.testing.TroupeExtension;
 import io.troupe.tests.Purse.Noted;
 import java.time.Duration;
 import java.util.List;
 import java.util.Map;
+import java.util.concurrent.CountDownLatch;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.RegisterExtension;
 
@@ -103,5 +110,71 @@ class SagaTest {
                 return status.state().equals("halted") && status.reason().contains(error);
             });
         });
+    }
+
+    @ProcessManager(value = "mail", threads = 1)
+    @Follows(Purse.class)
+    static class Mail {
+        final CountDownLatch begun = new CountDownLatch(1);
+        final CountDownLatch released = new CountDownLatch(1);
+
+        @On
+        void noted(Stored<Noted> event, Saga saga) {
+            if (event.id().equals("slow")) {
+                saga.step("mail", step -> {
+                    begun.countDown();
+                    released.await();
+                });
+            } else {
+                saga.step("release", step -> released.countDown());
+            }
+        }
+    }
+
+    @ProcessManager(value = "post", threads = 1)
+    @Follows(Purse.class)
+    static class Post {
+        final CountDownLatch begun = new CountDownLatch(1);
+        final CountDownLatch released = new CountDownLatch(1);
+
+        @On
+        void noted(Stored<Noted> event, Saga saga) {
+            if (event.id().equals("slow")) {
+                saga.step("mail", step -> {
+                    begun.countDown();
+                    released.await();
+                });
+            } else {
+                saga.step("release", step -> released.countDown());
+            }
+        }
+    }
+
+    private Worker serve(Object saga) {
+        return Worker.builder(saga).nodes(bed.node().url()).start().awaitReady(Support.PATIENCE);
+    }
+
+    @Test
+    void aStepThatHangsHoldsUpNoOther() throws InterruptedException {
+        Mail mail = new Mail();
+        try (Worker worker = serve(mail)) {
+            var sent = bed.client().send("slow", PurseCommands.note("x"));
+            mail.begun.await();
+            bed.client().send("fast", PurseCommands.note("x"));
+            bed.client().runOf(Mail.class, sent).await();
+            assertEquals(true, worker.isReady());
+        }
+    }
+
+    @Test
+    void aRenamedSagaDoesNotRepeatItsHistory() {
+        try (Worker old = serve(new Mail())) {
+            bed.client().runOf(Mail.class, bed.client().send("a", PurseCommands.note("x"))).await();
+            try (Worker next = serve(new Post())) {
+                Support.until("it waits", () -> Support.troupe(bed.node().url(), "process", "list")
+                        .contains("needs start"));
+                assertEquals(false, old.onExit().isDone() || next.onExit().isDone());
+            }
+        }
     }
 }

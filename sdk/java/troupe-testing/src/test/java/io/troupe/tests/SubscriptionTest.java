@@ -17,9 +17,11 @@ import io.troupe.Worker;
 import io.troupe.testing.SubscriptionFixture;
 import io.troupe.testing.TestNode;
 import io.troupe.tests.Purse.Noted;
+import java.time.Duration;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.Test;
@@ -74,6 +76,34 @@ class SubscriptionTest {
                 until("it forgets", latest.notes::isEmpty);
                 assertTrue(worker.isReady());
             }
+        }
+    }
+
+    @Subscription("stubborn")
+    @Follows(Purse.class)
+    static class Stubborn {
+        final AtomicInteger calls = new AtomicInteger();
+        volatile Thread thread;
+
+        @On
+        void noted(Stored<Noted> event) {
+            thread = Thread.currentThread();
+            if (calls.incrementAndGet() == 1) {
+                fails("Interrupted", new CountDownLatch(1)::await);
+            }
+        }
+    }
+
+    @Test
+    void aWorkerThatHasLeftWritesNoMore() throws InterruptedException {
+        Stubborn stubborn = new Stubborn();
+        try (TestNode node = TestNode.start(Purse.class)) {
+            Stream.of("1", "2", "3").forEach(text -> node.client().send("a", PurseCommands.note(text)));
+            Worker worker = Worker.builder(stubborn).nodes(node.url()).grace(Duration.ofMillis(1)).start();
+            until("it hangs", () -> stubborn.calls.get() == 1);
+            worker.close();
+            stubborn.thread.join();
+            assertEquals(1, stubborn.calls.get());
         }
     }
 }

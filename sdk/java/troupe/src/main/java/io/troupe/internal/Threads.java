@@ -3,10 +3,12 @@ package io.troupe.internal;
 import java.util.concurrent.Executor;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
+import java.util.concurrent.ForkJoinPool;
 import java.util.concurrent.ScheduledExecutorService;
 import java.util.concurrent.ThreadFactory;
 import java.util.concurrent.ThreadLocalRandom;
 import java.util.function.BooleanSupplier;
+import org.slf4j.LoggerFactory;
 
 /** Starts the package's threads, which are all daemons, and waits for them. */
 public final class Threads {
@@ -17,7 +19,25 @@ public final class Threads {
     /** Runs tasks that may block. */
     public static final ExecutorService POOL = Executors.newCachedThreadPool(named("pool"));
 
+    /** Completes the program's futures. It adds a thread for each callback that waits for another future. */
+    public static final Executor CALLBACKS = new ForkJoinPool(
+            Math.max(2, Runtime.getRuntime().availableProcessors()),
+            ForkJoinPool.defaultForkJoinWorkerThreadFactory,
+            null,
+            true);
+
     private Threads() {}
+
+    /** Runs a task in the pool, and returns false if the system allows no further thread. */
+    public static boolean tryExecute(Runnable task) {
+        try {
+            POOL.execute(task);
+            return true;
+        } catch (OutOfMemoryError e) {
+            LoggerFactory.getLogger(Threads.class).warn("cannot start a thread: {}", e.getMessage());
+            return false;
+        }
+    }
 
     public static ThreadFactory named(String name) {
         return task -> {
@@ -42,7 +62,11 @@ public final class Threads {
             // Starting a platform thread blocks. Another thread does that, so that the caller keeps feeding the
             // earlier tasks, whose threads are then reused.
             Executor starter = Executors.newSingleThreadExecutor(named("starter"));
-            return task -> starter.execute(() -> POOL.execute(task));
+            return task -> starter.execute(() -> {
+                while (!tryExecute(task)) {
+                    pause(1000);
+                }
+            });
         }
     }
 

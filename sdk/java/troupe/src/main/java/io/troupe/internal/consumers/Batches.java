@@ -14,12 +14,14 @@ import java.net.NoRouteToHostException;
 import java.net.UnknownHostException;
 import java.util.List;
 import java.util.Optional;
+import java.util.function.BooleanSupplier;
 import java.util.function.Consumer;
 
 /** Passes events to a subscription's methods, and finds the event at which they fail. */
 public final class Batches {
     private final ConsumerModel model;
     private final int size;
+    private BooleanSupplier mayWrite = () -> true;
 
     /** An exception, with the event that causes it or null if the store is unreachable. */
     public record Failure(Message event, Throwable error) {}
@@ -33,6 +35,11 @@ public final class Batches {
 
     public ConsumerModel model() {
         return model;
+    }
+
+    /** Makes each further call of a method depend on a condition. */
+    void onlyWhile(BooleanSupplier condition) {
+        mayWrite = condition;
     }
 
     int size() {
@@ -60,6 +67,9 @@ public final class Batches {
     }
 
     private Optional<Failure> bisect(Method handler, List<Message> batch, Consumer<Throwable> onError) {
+        if (!mayWrite.getAsBoolean()) {
+            return Optional.of(new Failure(null, new IllegalStateException("the worker has lost its session")));
+        }
         try {
             List<Stored<Object>> events =
                     batch.stream().map(model.decoder()::decode).toList();

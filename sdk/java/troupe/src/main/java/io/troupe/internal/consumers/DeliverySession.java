@@ -19,6 +19,10 @@ public abstract class DeliverySession extends Follower {
     // With one thread, a call that has outlived its session ends before the next call begins.
     private final ExecutorService handler = Executors.newSingleThreadExecutor(Threads.named("deliveries"));
     private volatile long session;
+    /** The session while it is polled, and otherwise 0. */
+    private volatile long live;
+    /** The session of the job that the handler's thread is doing. */
+    private long working;
 
     protected DeliverySession(ConsumerModel model, Settings settings) {
         super(model, settings);
@@ -49,6 +53,20 @@ public abstract class DeliverySession extends Follower {
         mustRejoin = false;
         long current = enter(new Buffer().put(identity).number(12, session)).number(1);
         session = current;
+        live = current;
+        try {
+            poll(current);
+        } finally {
+            live = 0;
+        }
+    }
+
+    /** Returns false once another worker may have been given the events of the current delivery. */
+    protected boolean holdsDelivery() {
+        return working == live && isConnected();
+    }
+
+    private void poll(long current) {
         long received = 0;
         while (!isStopped && !(mustRejoin && inFlight.get() == 0)) {
             Buffer poll = new Buffer().number(1, current).number(2, received);
@@ -71,11 +89,15 @@ public abstract class DeliverySession extends Follower {
         }
         handler.execute(() -> {
             try {
-                if (owner == session) {
+                working = owner;
+                if (owner == live) {
                     Buffer report = new Buffer()
                             .number(1, owner)
                             .message(2, work.apply(job).number(1, job.number(1)));
-                    untilSessionEnds(() -> insist(() -> call("Report", report)));
+                    // An interrupted method may have returned without its writes.
+                    if (owner == live) {
+                        untilSessionEnds(() -> insist(() -> call("Report", report)));
+                    }
                 }
             } catch (RuntimeException | Error e) {
                 settings.fail().accept(e);
@@ -91,6 +113,7 @@ public abstract class DeliverySession extends Follower {
             submit(call("Report", new Buffer().number(1, session).flag(4, true)));
             Threads.await(() -> inFlight.get() == 0, settings.graceMs(DRAIN_MS));
         }
+        live = 0;
         handler.shutdownNow();
         if (session != 0) {
             submit(call("Report", new Buffer().number(1, session).flag(3, true)))

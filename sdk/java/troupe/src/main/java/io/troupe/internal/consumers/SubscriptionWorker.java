@@ -22,6 +22,7 @@ public final class SubscriptionWorker extends DeliverySession {
     public SubscriptionWorker(Batches batches, Settings settings) {
         super(batches.model(), settings);
         this.batches = batches;
+        batches.onlyWhile(this::holdsDelivery);
     }
 
     @Override

@@ -17,6 +17,7 @@ import java.util.Collection;
 import java.util.EnumMap;
 import java.util.EnumSet;
 import java.util.HashMap;
+import java.util.HashSet;
 import java.util.LinkedHashMap;
 import java.util.LinkedHashSet;
 import java.util.LinkedList;
@@ -91,7 +92,14 @@ public final class Codecs {
         }
         AnnotatedType first = Reflection.argument(type, 0);
         if (Collection.class.isAssignableFrom(raw)) {
-            return new ListCodec(of(first, first), factory(COLLECTIONS, raw));
+            Supplier<Collection<Object>> factory = factory(COLLECTIONS, raw);
+            if (factory.get() instanceof TreeSet<?>
+                    && !Comparable.class.isAssignableFrom(Reflection.raw(first.getType()))) {
+                Arguments.check(isState, "a comparator cannot be stored; use a List, or Comparable items");
+                // This keeps the stored order until like() applies the field's comparator.
+                factory = () -> new TreeSet<>((added, present) -> added.equals(present) ? 0 : 1);
+            }
+            return new ListCodec(of(first, first), factory, raw == Set.class || raw == HashSet.class);
         }
         AnnotatedType second = Reflection.argument(type, 1);
         return new MapCodec(bare(first), of(second, second), factory(MAPS, raw));

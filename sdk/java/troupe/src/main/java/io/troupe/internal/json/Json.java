@@ -9,12 +9,12 @@ import com.fasterxml.jackson.databind.node.ArrayNode;
 import com.fasterxml.jackson.databind.node.DecimalNode;
 import com.fasterxml.jackson.databind.node.JsonNodeFactory;
 import com.fasterxml.jackson.databind.node.ObjectNode;
+import io.troupe.Union;
 import java.io.IOException;
 import java.util.ArrayList;
 import java.util.Collection;
 import java.util.Collections;
 import java.util.HashMap;
-import java.util.HashSet;
 import java.util.LinkedHashMap;
 import java.util.Map;
 import java.util.Optional;
@@ -99,16 +99,27 @@ public final class Json extends Codec {
         if (value instanceof JsonNode tree) {
             writeTree(tree, out);
         } else if (value instanceof Collection<?>) {
-            new ListCodec(this, value instanceof Set<?> ? HashSet::new : ArrayList::new).write(value, out);
+            new ListCodec(this, ArrayList::new, value instanceof Set<?>).write(value, out);
         } else if (value instanceof Map<?, ?>) {
             new MapCodec(Scalars.TEXT, this, HashMap::new).write(value, out);
         } else if (value instanceof Optional<?> optional) {
             writeChecked(optional.orElse(null), out);
         } else {
             Codecs.MESSAGES
-                    .of(value instanceof Enum<?> constant ? constant.getDeclaringClass() : value.getClass())
+                    .of(value instanceof Enum<?> constant ? constant.getDeclaringClass() : unionOf(value.getClass()))
                     .write(value, out);
         }
+    }
+
+    /** Returns the interface with a Union annotation that a type belongs to, or else the type. */
+    private static Class<?> unionOf(Class<?> type) {
+        for (Class<?> base : type.getInterfaces()) {
+            Class<?> found = base.isSealed() ? unionOf(base) : type;
+            if (found.isAnnotationPresent(Union.class)) {
+                return found;
+            }
+        }
+        return type;
     }
 
     private void writeTree(JsonNode tree, Output out) {

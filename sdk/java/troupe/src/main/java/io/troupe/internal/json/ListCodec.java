@@ -7,19 +7,18 @@ import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.Collection;
 import java.util.List;
-import java.util.Set;
 import java.util.function.Supplier;
 
 /** The codec of a list, set or queue. */
 final class ListCodec extends Codec {
     private final Codec item;
     private final Supplier<Collection<Object>> factory;
-    private final boolean isSet;
+    private final boolean isUnordered;
 
-    ListCodec(Codec item, Supplier<Collection<Object>> factory) {
+    ListCodec(Codec item, Supplier<Collection<Object>> factory, boolean isUnordered) {
         this.item = item;
         this.factory = factory;
-        isSet = factory.get() instanceof Set<?>;
+        this.isUnordered = isUnordered;
     }
 
     @Override
@@ -43,7 +42,7 @@ final class ListCodec extends Codec {
         int index = 0;
         for (Object one : (Collection<?>) value) {
             try {
-                if (isSet && !out.keepsOrder) {
+                if (isUnordered && !out.keepsOrder) {
                     sorted.add(out.aside(item, one));
                 } else {
                     out.comma(index);

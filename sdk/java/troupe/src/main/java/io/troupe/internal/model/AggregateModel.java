@@ -67,8 +67,9 @@ public final class AggregateModel {
         this.type = type;
         this.name = Arguments.matching("an aggregate's name", name, Arguments.TYPE_NAME);
         this.definition = definition;
-        constructor = Reflection.constructor(type);
+        Function<Object[], Object> own = Reflection.constructor(type);
         state = Codecs.STATES.of(type);
+        constructor = Snapshots.ordered(state, own);
         fields = Reflection.fields(type).toArray(Field[]::new);
         personal = new ArrayList<>(marks);
         Reflection.methods(type, Command.class).forEach(method -> addHandler(commands, method));
@@ -78,7 +79,7 @@ public final class AggregateModel {
                 Arrays.equals(state.encode(constructor.apply(null)), state.encode(constructor.apply(null))),
                 "two new instances of %s differ; set random values and times from events",
                 type.getSimpleName());
-        Snapshots.checkUnshared(constructor.apply(null), constructor.apply(null));
+        Snapshots.checkUnshared(own.apply(null), own.apply(null));
     }
 
     private void addHandler(Map<String, Handler> table, Method method) {

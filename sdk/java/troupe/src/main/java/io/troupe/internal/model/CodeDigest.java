@@ -8,16 +8,20 @@ import java.io.ByteArrayInputStream;
 import java.io.DataInputStream;
 import java.io.IOException;
 import java.io.InputStream;
+import java.lang.reflect.Method;
 import java.net.URL;
+import java.nio.ByteBuffer;
 import java.security.GeneralSecurityException;
 import java.security.MessageDigest;
 import java.util.ArrayDeque;
 import java.util.ArrayList;
+import java.util.Collection;
 import java.util.Deque;
 import java.util.HashSet;
 import java.util.HexFormat;
 import java.util.List;
 import java.util.Set;
+import java.util.TreeSet;
 import java.util.regex.Pattern;
 
 /**
@@ -32,6 +36,8 @@ public final class CodeDigest {
     private final MessageDigest hash;
     private final Deque<String> queue = new ArrayDeque<>();
     private final Set<String> seen = new HashSet<>();
+    /** The string literals, and the names of the fields and methods that the code uses. */
+    private final Set<String> words = new TreeSet<>();
 
     private CodeDigest() throws GeneralSecurityException {
         hash = MessageDigest.getInstance("SHA-256");
@@ -45,6 +51,25 @@ public final class CodeDigest {
     /** Stays within the class's own jar, and leaves out the consumer's name so that the node can tell a rename. */
     public static String ofConsumer(Class<?> root, String name) {
         return digest(root, name);
+    }
+
+    /** Hashes what stays when a saga or its class is renamed, moved or reformatted. */
+    static long likeness(Collection<Method> handlers) {
+        try {
+            CodeDigest digest = new CodeDigest();
+            for (Method handler : handlers) {
+                Class<?> owner = handler.getDeclaringClass();
+                try (InputStream in = owner.getResourceAsStream("/" + owner.getName().replace('.', '/') + ".class")) {
+                    digest.add(new DataInputStream(in), null);
+                }
+                digest.words.add(handler.getGenericParameterTypes()[0].getTypeName().replaceAll(".*[.$]", ""));
+            }
+            digest.words.removeIf(word -> word.startsWith("lambda$"));
+            digest.hash.reset();
+            return ByteBuffer.wrap(digest.hash.digest(String.join("\0", digest.words).getBytes(UTF_8))).getLong();
+        } catch (IOException | GeneralSecurityException e) {
+            throw new IllegalStateException("cannot hash the code of " + handlers, e);
+        }
     }
 
     /** Returns 31 bits of a digest, which are never 0. */
@@ -79,6 +104,7 @@ public final class CodeDigest {
         file.skipNBytes(8);
         String[] texts = new String[file.readUnsignedShort()];
         List<Integer> classes = new ArrayList<>();
+        List<Integer> used = new ArrayList<>();
         for (int i = 1; i < texts.length; i++) {
             byte tag = file.readByte();
             hash.update(tag);
@@ -93,13 +119,19 @@ public final class CodeDigest {
                     hash.update(file.readNBytes(8));
                     i++;
                 }
-                case 8, 16, 19, 20 -> hash.update(file.readNBytes(2));
+                case 8, 12 -> {
+                    byte[] indexes = file.readNBytes(tag == 8 ? 2 : 4);
+                    hash.update(indexes);
+                    used.add(Short.toUnsignedInt(ByteBuffer.wrap(indexes).getShort()));
+                }
+                case 16, 19, 20 -> hash.update(file.readNBytes(2));
                 case 15 -> hash.update(file.readNBytes(3));
-                case 3, 4, 9, 10, 11, 12, 17, 18 -> hash.update(file.readNBytes(4));
+                case 3, 4, 9, 10, 11, 17, 18 -> hash.update(file.readNBytes(4));
                 default -> throw new IOException("unknown kind of constant " + tag);
             }
         }
         hash.update(file.readAllBytes());
+        used.forEach(index -> words.add(texts[index]));
         classes.forEach(index -> refer(texts[index]));
     }
 

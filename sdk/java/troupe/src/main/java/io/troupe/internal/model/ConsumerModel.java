@@ -5,6 +5,7 @@ import io.troupe.Changed;
 import io.troupe.Deleted;
 import io.troupe.Follows;
 import io.troupe.On;
+import io.troupe.ProcessManager;
 import io.troupe.Saga;
 import io.troupe.Stored;
 import io.troupe.internal.Arguments;
@@ -156,6 +157,9 @@ public final class ConsumerModel {
                 .text(5, type.getSimpleName())
                 .text(6, CodeDigest.ofConsumer(type, name));
         join.text(11, Environment.releaseLabel()).flag(22, true).number(32, INSTANCE);
+        if (type.isAnnotationPresent(ProcessManager.class)) {
+            join.fixed64(31, CodeDigest.likeness(Set.copyOf(handlers.values())));
+        }
         join.flag(25, handlers.containsKey(Deleted.class)).flag(26, handlers.containsKey(Changed.class));
         for (AggregateModel model : decoder.models().values()) {
             Buffer reads =

@@ -18,6 +18,7 @@ import java.util.Arrays;
 import java.util.Collection;
 import java.util.Map;
 import java.util.Random;
+import java.util.SplittableRandom;
 
 /**
  * One entity's state, which runs commands and applies events. The worker and the test kit share it. After any
@@ -203,7 +204,16 @@ public final class Entity implements Context {
     @Override
     public Random random() {
         if (random == null) {
-            random = new Random(command().number(5));
+            // Random keeps only 48 bits of a seed, with which ids would repeat within 20 million commands.
+            SplittableRandom source = new SplittableRandom(command().number(5));
+            random = new Random(0) {
+                private static final long serialVersionUID = 1;
+
+                @Override
+                protected int next(int bits) {
+                    return (int) (source.nextLong() >>> Long.SIZE - bits);
+                }
+            };
         }
         return random;
     }

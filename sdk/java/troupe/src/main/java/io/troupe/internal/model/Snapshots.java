@@ -1,11 +1,13 @@
 package io.troupe.internal.model;
 
 import com.fasterxml.jackson.databind.JsonNode;
+import com.fasterxml.jackson.databind.node.ValueNode;
 import io.troupe.internal.Arguments;
 import io.troupe.internal.Reflection;
 import io.troupe.internal.json.Codec;
 import io.troupe.internal.json.Codecs;
 import java.lang.reflect.Field;
+import java.lang.reflect.Modifier;
 import java.util.Arrays;
 import java.util.Collection;
 import java.util.Collections;
@@ -13,7 +15,10 @@ import java.util.HashMap;
 import java.util.HashSet;
 import java.util.IdentityHashMap;
 import java.util.Iterator;
+import java.util.LinkedHashMap;
+import java.util.LinkedHashSet;
 import java.util.LinkedList;
+import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import java.util.Optional;
@@ -21,44 +26,108 @@ import java.util.Set;
 import java.util.SortedMap;
 import java.util.SortedSet;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.function.Function;
+import java.util.stream.Stream;
+import java.util.stream.StreamSupport;
 
 /** Checks that a snapshot restores a state that behaves like the original, which equal JSON does not show. */
 final class Snapshots {
     private static final int BYTES_MAX = 12 << 20;
+    private static final String SHARES = "shares a mutable object with another field; copy it";
 
     /** The classes that promise nothing beyond what the restored list, set or map does. */
-    private static final Set<Class<?>> REPLACEABLE = Set.of(
-            HashMap.class,
-            HashSet.class,
-            LinkedList.class,
-            ConcurrentHashMap.class,
-            Arrays.asList().getClass());
+    private static final Set<Class<?>> REPLACEABLE = Set.of(LinkedList.class, Arrays.asList().getClass());
+    /** The classes whose order depends on the size that their table once had, which a snapshot does not keep. */
+    private static final Set<Class<?>> HASHED = Set.of(HashMap.class, HashSet.class, ConcurrentHashMap.class);
 
     private final Set<Object> mutable = Collections.newSetFromMap(new IdentityHashMap<>());
+    private final boolean allowsHashed;
 
-    private Snapshots() {}
+    private Snapshots(boolean allowsHashed) {
+        this.allowsHashed = allowsHashed;
+    }
 
     static byte[] take(Codec codec, Object state) {
         byte[] saved = codec.encode(state, true);
         Arguments.check(
                 saved.length <= BYTES_MAX, "the state has %d bytes, and the limit is %d", saved.length, BYTES_MAX);
-        new Snapshots().compare(state, codec.decode(saved, true), "");
+        new Snapshots(false).compare(state, codec.decode(saved, true), "");
         return saved;
     }
 
-    /** Rejects a field that starts as the same mutable collection in every entity. */
+    /** Returns a constructor that replaces each field's HashMap or HashSet by one in the order of insertion. */
+    static Function<Object[], Object> ordered(Codec codec, Function<Object[], Object> constructor) {
+        Object sample = constructor.apply(null);
+        try {
+            new Snapshots(true).compare(sample, codec.decode(codec.encode(sample, true), true), "");
+        } catch (IllegalArgumentException unfit) {
+            // Another field may refer to the original. Such a state gets no snapshot, so its order never changes.
+            return constructor;
+        }
+        List<Field> hashed = Reflection.fields(sample.getClass()).stream()
+                .filter(field -> Reflection.get(field, sample) != null
+                        && HASHED.contains(Reflection.get(field, sample).getClass())
+                        && !(Reflection.get(field, sample) instanceof ConcurrentHashMap<?, ?>))
+                .toList();
+        return constructor.andThen(state -> {
+            for (Field field : hashed) {
+                Object old = Reflection.get(field, state);
+                Reflection.set(
+                        field,
+                        state,
+                        old instanceof Map<?, ?> map ? new LinkedHashMap<>(map) : new LinkedHashSet<>((Set<?>) old));
+            }
+            return state;
+        });
+    }
+
+    /** Rejects a field that starts with the same mutable object in every entity, at any depth. */
     static void checkUnshared(Object first, Object second) {
+        Set<Object> ofFirst = Collections.newSetFromMap(new IdentityHashMap<>());
+        mutableIn(first).forEach(ofFirst::add);
         for (Field field : Reflection.fields(first.getClass())) {
-            Object value = Reflection.get(field, first);
             Arguments.check(
-                    !isContainer(value) || isReadOnly(value) || value != Reflection.get(field, second),
-                    "all entities would share the collection in field %s; give each its own",
+                    mutableIn(Reflection.get(field, second)).noneMatch(ofFirst::contains),
+                    "all entities would share a mutable object in field %s; give each its own",
                     field.getName());
         }
     }
 
-    private static boolean isContainer(Object value) {
-        return value instanceof Collection<?> || value instanceof Map<?, ?>;
+    private static Stream<Object> mutableIn(Object value) {
+        if (value instanceof byte[] bytes && bytes.length > 0) {
+            return Stream.of(value);
+        }
+        if (value instanceof Optional<?> optional) {
+            return mutableIn(optional.orElse(null));
+        }
+        if (value == null
+                || value instanceof Enum<?>
+                || value instanceof ValueNode
+                || Codecs.isScalar(value.getClass())) {
+            return Stream.empty();
+        }
+        boolean isMutable = !isReadOnly(value);
+        Stream<?> parts;
+        if (value instanceof Map<?, ?> map) {
+            parts = map.values().stream();
+        } else if (value instanceof Collection<?> || value instanceof JsonNode) {
+            parts = StreamSupport.stream(((Iterable<?>) value).spliterator(), false);
+        } else {
+            List<Field> fields = Reflection.fields(value.getClass());
+            isMutable = fields.stream().anyMatch(field -> !Modifier.isFinal(field.getModifiers()));
+            parts = fields.stream().map(field -> Reflection.get(field, value));
+        }
+        return Stream.concat(Stream.ofNullable(isMutable ? value : null), parts.flatMap(Snapshots::mutableIn));
+    }
+
+    private static boolean hasAccessOrder(Object value) {
+        if (value.getClass() != LinkedHashMap.class) {
+            return false;
+        }
+        Map<Integer, Integer> probe = Reflection.cast(((LinkedHashMap<?, ?>) value).clone());
+        probe.clear();
+        List.of(1, 2, 1).forEach(key -> probe.put(key, key));
+        return probe.keySet().iterator().next() == 2;
     }
 
     private static boolean isReadOnly(Object value) {
@@ -75,12 +144,23 @@ final class Snapshots {
                 || kept instanceof JsonNode
                 || Codecs.isScalar(kept.getClass())) {
             require(Objects.deepEquals(kept, restored), field, "would be restored with another value");
+            if (kept instanceof JsonNode || kept instanceof byte[]) {
+                require(mutableIn(kept).allMatch(mutable::add), field, SHARES);
+            }
             return;
         }
         boolean isValue = kept instanceof Record || kept instanceof Optional<?> || isReadOnly(kept);
-        require(isValue || mutable.add(kept), field, "shares a mutable object with another field; copy it");
+        require(isValue || mutable.add(kept), field, SHARES);
+        boolean isHashed = HASHED.contains(kept.getClass());
         require(
-                kept.getClass() == restored.getClass() || REPLACEABLE.contains(kept.getClass()) || isReadOnly(kept),
+                isHashed ? allowsHashed : !hasAccessOrder(kept),
+                field,
+                "would be restored with another order; use a plain LinkedHashMap or LinkedHashSet");
+        require(
+                kept.getClass() == restored.getClass()
+                        || isHashed
+                        || REPLACEABLE.contains(kept.getClass())
+                        || isReadOnly(kept),
                 field,
                 "would be restored with another class; declare the class that it holds");
         require(orderOf(kept) == orderOf(restored), field, "would be restored without its comparator");

@@ -32,7 +32,11 @@ import java.util.regex.Pattern;
  * transactions.
  */
 public final class Database implements Sql, AutoCloseable {
-    private static final Pattern SEVERAL = Pattern.compile("[^'\";]*;\\s*\\w");
+    /** SQLite's literals, quoted names and comments. */
+    private static final Pattern QUOTED =
+            Pattern.compile("'[^']*'|\"[^\"]*\"|`[^`]*`|\\[[^]]*]|--[^\n]*|/\\*.*?\\*/", Pattern.DOTALL);
+
+    private static final Pattern SEVERAL = Pattern.compile(";\\s*\\w");
     private static final int PREPARED_MAX = 64;
 
     private final Callable<Connection> connect;
@@ -40,6 +44,7 @@ public final class Database implements Sql, AutoCloseable {
     private Connection open;
     private boolean isSqlite;
     private boolean hasFailed;
+    private boolean wasLent;
     private boolean isClosed;
 
     public Database(Callable<Connection> connect) {
@@ -147,7 +152,9 @@ public final class Database implements Sql, AutoCloseable {
             forgetStatements();
         }
         if (!prepared.containsKey(sql)) {
-            Arguments.check(!SEVERAL.matcher(sql).lookingAt(), "give each statement a call of its own: %s", sql);
+            // SQLite's driver would ignore all statements but the first.
+            boolean isCut = isSqlite() && SEVERAL.matcher(QUOTED.matcher(sql).replaceAll(" ")).find();
+            Arguments.check(!isCut, "give each statement a call of its own: %s", sql);
             prepared.put(sql, use().prepareStatement(sql));
         }
         PreparedStatement statement = prepared.get(sql);
@@ -199,6 +206,7 @@ public final class Database implements Sql, AutoCloseable {
         Connection real = attempt(this::use);
         return (Connection) Proxy.newProxyInstance(
                 getClass().getClassLoader(), new Class<?>[] {Connection.class}, (proxy, method, arguments) -> {
+                    wasLent = true;
                     String name = method.getName();
                     if (name.equals("commit")
                             || name.equals("rollback") && arguments == null
@@ -212,8 +220,11 @@ public final class Database implements Sql, AutoCloseable {
 
     /** Throws if a method has caught an error that has aborted PostgreSQL's transaction. */
     void endEvent() {
-        if (hasFailed) {
+        if (hasFailed || wasLent && !isSqlite) {
+            wasLent = false;
             execute("SELECT 1");
+        }
+        if (hasFailed) {
             attempt(() -> {
                 forgetStatements();
                 return null;

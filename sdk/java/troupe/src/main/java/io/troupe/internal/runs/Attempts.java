@@ -8,8 +8,10 @@ import java.util.HashMap;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutorService;
-import java.util.concurrent.Executors;
 import java.util.concurrent.Future;
+import java.util.concurrent.LinkedBlockingQueue;
+import java.util.concurrent.ThreadPoolExecutor;
+import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicInteger;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
@@ -22,10 +24,14 @@ final class Attempts {
     private static final long UNCLAIMED_MS = 600_000;
 
     private final String process;
-    private final ExecutorService threads;
+    private final int threadCount;
+    /** Each step's function has its own threads, so that a service that hangs holds up no other step. */
+    private final Map<Class<?>, ExecutorService> pools = new HashMap<>();
+
     private final Failures failures = new Failures(LOG);
     private final Map<String, Attempt> byKey = new HashMap<>();
     private final AtomicInteger running = new AtomicInteger();
+    private boolean isClosed;
 
     /** Has one of: the stored result, an error that leads to a retry, or a defect that halts the run. */
     record Ending(byte[] result, Throwable error, Throwable defect) {}
@@ -39,7 +45,19 @@ final class Attempts {
 
     Attempts(String process, int threadCount) {
         this.process = process;
-        threads = Executors.newFixedThreadPool(threadCount, Threads.named("step-" + process));
+        this.threadCount = threadCount;
+    }
+
+    private ExecutorService newPool() {
+        ThreadPoolExecutor pool = new ThreadPoolExecutor(
+                threadCount,
+                threadCount,
+                1,
+                TimeUnit.MINUTES,
+                new LinkedBlockingQueue<>(),
+                Threads.named("step-" + process));
+        pool.allowCoreThreadTimeOut(true);
+        return pool;
     }
 
     /** Starts an attempt, unless the table has one that runs, a result, or the failure of that very attempt. */
@@ -48,10 +66,10 @@ final class Attempts {
         if (attempt == null
                 || attempt.ending.isDone() && attempt.ending.join().error != null && attempt.number != number) {
             Attempt fresh = new Attempt();
-            if (threads.isShutdown()) {
+            if (isClosed) {
                 return fresh.ending;
             }
-            fresh.job = threads.submit(() -> {
+            fresh.job = pools.computeIfAbsent(step.function, function -> newPool()).submit(() -> {
                 running.incrementAndGet();
                 try {
                     end(key, fresh, step, call(step, new Step(step.name, key, number)));
@@ -116,6 +134,7 @@ final class Attempts {
     /** Interrupts all attempts, and reports none. */
     synchronized void close() {
         byKey.clear();
-        threads.shutdownNow();
+        isClosed = true;
+        pools.values().forEach(ExecutorService::shutdownNow);
     }
 }

@@ -151,7 +151,9 @@ public final class Execution implements Runnable {
             if (operation.isObserved || operation.kind == Operation.Kind.PATCH) {
                 continue;
             }
-            if (operation.kind == Operation.Kind.COMMAND || operation.kind == Operation.Kind.STEP) {
+            if (operation.hasRaced) {
+                warnIfFailed(operation);
+            } else if (operation.kind == Operation.Kind.COMMAND || operation.kind == Operation.Kind.STEP) {
                 if (!hasHeardCancellation) {
                     await(operation);
                 }
@@ -160,6 +162,17 @@ public final class Execution implements Runnable {
                         "{}: nothing has waited for the {}; call get() or cancel()",
                         process.consumer().name(),
                         operation);
+            }
+        }
+    }
+
+    private void warnIfFailed(Operation<?> loser) {
+        boolean isWork = loser.kind == Operation.Kind.COMMAND || loser.kind == Operation.Kind.STEP;
+        if (isWork && loser.outcome != null && loser.outcome.kind() != Outcome.Kind.CANCELLED) {
+            try {
+                loser.decoder.apply(loser.outcome);
+            } catch (RuntimeException e) {
+                LOG.warn("{}: the {} lost a race and failed: {}", process.consumer().name(), loser, e.toString());
             }
         }
     }
@@ -195,7 +208,8 @@ public final class Execution implements Runnable {
     }
 
     <T> T await(Operation<T> operation) {
-        observe(operation);
+        checkAwaitable(operation);
+        operation.isObserved = true;
         while (operation.outcome == null) {
             takeOutcome();
         }
@@ -217,7 +231,8 @@ public final class Execution implements Runnable {
         if (racers.isEmpty()) {
             throw halting(new IllegalArgumentException("a race needs at least one operation"));
         }
-        racers.forEach(this::observe);
+        racers.forEach(this::checkAwaitable);
+        racers.forEach(one -> one.hasRaced = true);
         while (racers.stream().allMatch(one -> one.outcome == null)) {
             takeOutcome();
         }
@@ -227,13 +242,12 @@ public final class Execution implements Runnable {
         return winner;
     }
 
-    private void observe(Operation<?> operation) {
+    private void checkAwaitable(Operation<?> operation) {
         checkUsable();
         if (operation.isGivenUp || operation.execution != this) {
             throw halting(new IllegalStateException(
                     "cannot wait for the " + operation + ", which was cancelled or belongs to another run"));
         }
-        operation.isObserved = true;
     }
 
     void cancel(Operation<?> operation) {

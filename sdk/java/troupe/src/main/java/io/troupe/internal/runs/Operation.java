@@ -41,6 +41,8 @@ public final class Operation<T> implements Pending<T> {
     int rank;
 
     boolean isObserved;
+    boolean hasRaced;
+    Class<?> function;
     boolean isGivenUp;
     private final Buffer fields = new Buffer();
     private Step.Task<?> task;
@@ -69,7 +71,8 @@ public final class Operation<T> implements Pending<T> {
         return this;
     }
 
-    public Operation<T> running(Step.Task<?> work, Function<Object, byte[]> resultEncoder) {
+    public Operation<T> running(Step.Task<?> work, Class<?> source, Function<Object, byte[]> resultEncoder) {
+        function = source;
         task = Objects.requireNonNull(work);
         encoder = resultEncoder;
         return this;

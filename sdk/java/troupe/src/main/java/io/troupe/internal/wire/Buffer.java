@@ -62,6 +62,10 @@ public final class Buffer {
         return varint(field << 3).varint(value);
     }
 
+    public Buffer fixed64(int field, long value) {
+        return varint(field << 3 | 1).put(ByteBuffer.allocate(8).putLong(Long.reverseBytes(value)).array());
+    }
+
     public Buffer flag(int field, boolean value) {
         return number(field, value ? 1 : 0);
     }

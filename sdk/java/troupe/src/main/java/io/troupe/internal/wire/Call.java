@@ -32,7 +32,6 @@ public final class Call {
     final CompletableFuture<Answer> answer = new CompletableFuture<>();
     boolean isApart;
     boolean isRouted;
-    boolean hasCallbacks;
 
     /** True if an attempt may have taken effect. */
     boolean isInDoubt;
@@ -80,12 +79,6 @@ public final class Call {
 
     public Call toShard(int number) {
         shard = number;
-        return this;
-    }
-
-    /** Says that user code waits on the answer, and so must not run in the connection's thread. */
-    public Call withCallbacks() {
-        hasCallbacks = true;
         return this;
     }
 }

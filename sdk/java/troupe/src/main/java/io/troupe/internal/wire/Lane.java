@@ -22,6 +22,9 @@ final class Lane {
     private static final int CALLS_MAX = 128;
     private static final int MESSAGE_BYTES = 512 << 10;
     private static final int FLIGHTS_MAX = 250;
+    /** Long polls leave the other flights to calls that are answered at once. */
+    private static final int POLLS_MAX = 200;
+
     private static final int PROMPT_FLIGHTS = 2;
 
     final Address node;
@@ -86,7 +89,8 @@ final class Lane {
         if (isClosed) {
             return false;
         }
-        Group group = groups.computeIfAbsent(call.isApart ? "|" : call.type, type -> new Group());
+        String key = call.waitMs > 0 ? "|poll" : call.isApart ? "|" : call.type;
+        Group group = groups.computeIfAbsent(key, type -> new Group());
         group.queue.add(call);
         if (writer == null) {
             writer = Threads.start("send", this::write);
@@ -136,7 +140,9 @@ final class Lane {
 
     private Group readyGroup() {
         for (Group group : groups.values()) {
-            if (!group.queue.isEmpty() && group.promptFlights < PROMPT_FLIGHTS && flights.size() < FLIGHTS_MAX) {
+            if (!group.queue.isEmpty()
+                    && group.promptFlights < PROMPT_FLIGHTS
+                    && flights.size() < (group.queue.element().waitMs > 0 ? POLLS_MAX : FLIGHTS_MAX)) {
                 return group;
             }
         }
@@ -182,15 +188,8 @@ final class Lane {
                 List<Call> calls = land(response);
                 List<Message> answers = response.answers();
                 // A message that the node rejects as a whole has one answer for all calls.
-                Runnable complete = () -> {
-                    for (int i = 0; i < calls.size(); i++) {
-                        cluster.answered(calls.get(i), this, new Answer(answers.get(answers.size() == 1 ? 0 : i)));
-                    }
-                };
-                if (calls.stream().anyMatch(call -> call.hasCallbacks)) {
-                    Threads.POOL.execute(complete);
-                } else {
-                    complete.run();
+                for (int i = 0; i < calls.size(); i++) {
+                    cluster.answered(calls.get(i), this, new Answer(answers.get(answers.size() == 1 ? 0 : i)));
                 }
             }
         } catch (IOException | RuntimeException e) {
@@ -230,7 +229,7 @@ final class Lane {
                     .filter(call -> now > call.deadlineMs && !call.answer.isDone())
                     .toList();
             if (!late.isEmpty()) {
-                Threads.POOL.execute(() -> late.forEach(
+                Threads.TIMER.execute(() -> late.forEach(
                         call -> call.answer.complete(Answer.failure(Code.TIMEOUT, call.lastError, false))));
             }
         }
@@ -250,7 +249,7 @@ final class Lane {
         if (isOverdue || quietTicks * Cluster.TICK_MS > silenceMs) {
             broke(used, new IOException("the node does not respond"));
         } else if (quietTicks == silenceMs / Cluster.TICK_MS / 2) {
-            Threads.POOL.execute(() -> ping(used));
+            Threads.tryExecute(() -> ping(used));
         }
     }
 
@@ -286,7 +285,7 @@ final class Lane {
     private void fail(List<Call> calls, Code code, String why, boolean lasting) {
         if (!calls.isEmpty()) {
             Answer answer = Answer.failure(code, node + ": " + why, lasting);
-            Threads.POOL.execute(() -> calls.forEach(call -> cluster.answered(call, this, answer)));
+            Threads.TIMER.execute(() -> calls.forEach(call -> cluster.answered(call, this, answer)));
         }
     }
 
