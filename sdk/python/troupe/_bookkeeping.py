@@ -77,7 +77,8 @@ def read(db: Connection, name: str) -> Progress:
         states = db.execute("SELECT name, state FROM troupe_projections WHERE name IN (?, ?)", name,
                             "rebuild:" + name) if _exists(db, "troupe_projections") else []
         rows = _exists(db, "troupe_positions") and db.execute("SELECT * FROM troupe_positions WHERE name = ?", name)
-    state, asked = (json.loads(dict(states).get(key, "{}")) for key in (name, "rebuild:" + name))
+    by_name = {row[0]: row[1] for row in states}
+    state, asked = (json.loads(by_name.get(key, "{}")) for key in (name, "rebuild:" + name))
     if not rows:
         return Progress(None, 0, state, asked)
     _, *version, position = rows[0]
@@ -137,7 +138,7 @@ def ask_for_rebuild(db: Connection, definition: Definition) -> None:
                          "names of tables that migrations made")
     create(db, definition)
     _, version, state, _ = read(db, name)
-    newest = {**mine, **(state.get("next") or state.get("live", {}))}
+    newest = {**mine, **(state.get("next") or state.get("live") or {})}
     if state.get("next") and newest["version"] > definition.version:
         raise Refused(f"{name} is already being rebuilt, to version {newest['version']}; to cancel, run: "
                       + command % "abort")

@@ -57,4 +57,5 @@ def run_script(db: Connection, script: Json, own: Mapping[str, Sequence[str]]) -
         stack.callback(run_steps, db, script.get("after", ()))
         run_steps(db, script.get("before", ()))
         with db.transaction():
-            return run_steps(db, script.get("steps", ()), own)
+            found = run_steps(db, script.get("steps", ()), own)
+    return found
