@@ -268,6 +268,19 @@ class Handles(Runs):
         done = await start(n=6)
         self.assertEqual((await done.result(), (await done.status()).state), (None, "done"))
 
+    async def test_the_status_of_a_forgotten_run_does_not_claim_success(self) -> None:
+        source = await self.new_source()
+
+        @process(source, start="now", keep=.001)
+        async def brief(event: Stored[Added], run: Run) -> None:
+            await run.sleep("outlast", .01)
+
+        await self.work(brief)
+        handle = self.client.run_of(brief, await self.client.send("a", source.add(5)))
+        deadline = asyncio.get_running_loop().time() + 60
+        while "too old" not in (status := await handle.status()).reason:
+            self.assertLess(asyncio.get_running_loop().time(), deadline, status)
+
     async def test_a_cancelled_run_aborts_its_step_and_compensates(self) -> None:
         seen = []
 

@@ -120,6 +120,8 @@ class AsyncRunHandle:
             if answer.code != Timeout.code:
                 _checked(answer)
             found = self._runs_in(await self._call(wire.QUERY, "Runs"))
+            if not found and not answer.code and json.loads(answer.payload)["expired"]:
+                return RunStatus("done", "it is too old for a failure to be known")
             if not found:
                 return RunStatus("queued", answer.why) if answer.code else RunStatus("done")
         return _status_of(min(found, key=lambda run: (run["state"] in _ENDED, run["state"] == "done")))

@@ -118,6 +118,13 @@ export class RunHandle<Result = unknown> {
   async status(options: CallOptions = {}): Promise<RunStatus> {
     checkCallOptions("status", options, CALL);
     const { runs } = await this.#ask("Runs", options);
+    if (runs.length === 0) {
+      const ended = await this.#ask("Result", { ...options, timeoutMs: 500 }, 1).catch((error: unknown) => {
+        if (!(error instanceof Timeout)) throw error;
+      });
+      const reason = "it is too old for a failure to be known";
+      if (ended?.expired) return { state: "done", reason, stuck: false, operations: [] };
+    }
     const run =
       runs.find(({ state }) => !FINAL.includes(state)) ?? runs.find(({ state }) => state !== "done") ?? runs[0];
     const { state = "done", reason = "", stuck = false, operations = [] }: Partial<RunStatus> = { ...run };

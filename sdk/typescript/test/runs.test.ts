@@ -182,13 +182,15 @@ test("what a handler returns by accident is not kept, and never fails it", async
   const { parts, job, run } = flow(client, "accidents", (tools) => (bodies[tools.id] ?? (() => new Date(0)))(tools));
   const plain = processManager("plain").on(job, { Noted: ({ text }) => text });
   const keeping = processManager("keeping", { keepMs: DAY }).on(job, { Noted: ({ text }) => `${text}!` });
-  await working([...parts, plain, keeping], async (logged) => {
+  const brief = processManager("brief", { keepMs: 1 }).on(job, { Noted: () => undefined });
+  await working([...parts, plain, keeping, brief], async (logged) => {
     for (const id of Object.keys(bodies)) assert.equal(await (await run(id)).result(), undefined, id);
     await logged(/its result cannot be stored/);
     assert.equal(await (await run("meant")).result(), "1970-01-01T00:00:00.000Z");
     const sent = await client.send(job, "meant", "Note", { text: "hi" });
     assert.equal(await client.runOf(plain, sent).result(), undefined);
     assert.equal(await client.runOf(keeping, sent).result(), "hi!");
+    await until(async () => (await client.runOf(brief, sent).status()).reason.includes("too old"));
   });
 });
 

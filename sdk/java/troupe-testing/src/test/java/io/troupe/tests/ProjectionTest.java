@@ -167,11 +167,11 @@ class ProjectionTest {
     @Test
     void anErrorThatAMethodHidesIsBlamedOnItsEvent() {
         open("postgresql");
-        var projection = new JdbcProjection(new Sums(), url);
-        List<Position> sent = List.of(add("a", 99), add("a", 1));
-        try (Worker worker = serve(projection)) {
-            projection.await(sent.get(1), PATIENCE);
-            assertEquals("[[1]]", rows());
+        add("a", 99);
+        add("a", 1);
+        try (Worker worker = serve(new JdbcProjection(new Tenfold(), url))) {
+            Support.until("it stops there", () -> troupe(bed.node().url(), "projection", "status", "sums")
+                    .contains("purse/a event 1"));
             assertTrue(worker.isReady());
         }
     }
