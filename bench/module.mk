@@ -27,6 +27,7 @@ bench/rpc_SRCS := bench/rpc.c bench/rpc_transfer.c bench/rpc_transport.c
 # What it costs to check a token.
 BENCHES += bench/auth
 bench/auth_SRCS := bench/auth.c
+bench/auth_LIBS := -lcjose
 
 # Feeds: how soon, and how fast.
 BENCHES += bench/feed
