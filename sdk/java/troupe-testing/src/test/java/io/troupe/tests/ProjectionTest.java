@@ -167,11 +167,12 @@ class ProjectionTest {
     @Test
     void anErrorThatAMethodHidesIsBlamedOnItsEvent() {
         open("postgresql");
+        add("a", 1);
         add("a", 99);
         add("a", 1);
         try (Worker worker = serve(new JdbcProjection(new Tenfold(), url))) {
             Support.until("it stops there", () -> troupe(bed.node().url(), "projection", "status", "sums")
-                    .contains("purse/a event 1"));
+                    .contains("purse/a event 2"));
             assertTrue(worker.isReady());
         }
     }
