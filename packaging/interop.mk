@@ -5,7 +5,7 @@ INTEROP := build/interop
 GO_ENV  := GOPATH=$(CURDIR)/$(INTEROP)/go GOCACHE=$(CURDIR)/$(INTEROP)/go-cache GOFLAGS=-modcacherw
 
 .PHONY: interop
-interop: sdk interop-metrics interop-kafka interop-history interop-bucket interop-oidc interop-helm interop-webhooks
+interop: sdk interop-metrics interop-kafka interop-history interop-bucket interop-oidc interop-helm interop-webhooks interop-jvm
 	$(Q)$(MAKE) --no-print-directory V=release all
 	$(Q)[ -x $(INTEROP)/venv/bin/python ] || python3 -m venv $(INTEROP)/venv
 	$(Q)$(INTEROP)/venv/bin/pip install --quiet --disable-pip-version-check pynng==0.9.0
@@ -25,6 +25,12 @@ interop: sdk interop-metrics interop-kafka interop-history interop-bucket intero
 	$(Q)$(PYTHON) tests/interop/pekko_import.py
 	$(Q)$(MAKE) --no-print-directory java
 	$(Q)$(PYTHON) tests/interop/pekko_cart.py
+
+# The examples for Spring Boot and Kotlin. This installs the Java package into Maven's local repository.
+.PHONY: interop-jvm
+interop-jvm: install-java
+	$(Q)$(MAKE) --no-print-directory V=release all
+	$(Q)$(PYTHON) tests/interop/jvm_examples.py
 
 # Backups against a real S3 server. WEED=program uses that SeaweedFS instead of conda-forge's.
 WEED ?= $(CURDIR)/$(INTEROP)/seaweedfs/bin/weed

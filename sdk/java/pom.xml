@@ -16,6 +16,7 @@
     <module>troupe</module>
     <module>troupe-processor</module>
     <module>troupe-testing</module>
+    <module>troupe-spring-boot-starter</module>
   </modules>
 
   <properties>

@@ -16,18 +16,17 @@ PLACES = {
     "sdk/python/pyproject.toml": r'^version = "' + NUMBER,
     "sdk/typescript/package.json": r'^  "version": "' + NUMBER,
     **{f"sdk/java/{module}pom.xml": r"troupe-parent</artifactId>\s*<version>" + NUMBER
-       for module in ("", "troupe/", "troupe-processor/", "troupe-testing/")},
+       for module in ("", "troupe/", "troupe-processor/", "troupe-testing/", "troupe-spring-boot-starter/")},
+    **{f"sdk/java/examples/{name}/pom.xml": "<troupe.version>" + NUMBER for name in ("kotlin", "spring")},
     "docs/java.md": r"troupe[-a-z]*</artifactId><version>" + NUMBER,
     "packaging/helm/Chart.yaml": r"(?m)^(?:version|appVersion): " + NUMBER,
     "docs/install.md": r"troupe(?:_runtime)?[-:]" + NUMBER,
     "docs/shop/typescript/package.json": r"troupe-" + NUMBER,
 }
 
-
 def find(path: str, pattern: str) -> list[str]:
     with open(os.path.join(ROOT, path), encoding="utf-8") as file:
         return re.findall(pattern, file.read(), re.M)
-
 
 def problems() -> list[str]:
     versions = find("CHANGELOG.md", r"^## " + NUMBER + "$")
@@ -44,7 +43,6 @@ def problems() -> list[str]:
     for version in set(find("actors/catalog/features.c", '"' + NUMBER + '"')) - set(versions):
         found.append("actors/catalog/features.c: CHANGELOG.md has no version " + version)
     return found
-
 
 if __name__ == "__main__":
     sys.exit("\n".join(problems()) or None)

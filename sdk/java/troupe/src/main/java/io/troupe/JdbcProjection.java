@@ -6,6 +6,7 @@ import io.troupe.internal.projections.Progress;
 import io.troupe.internal.projections.ProjectionModel;
 import java.sql.DriverManager;
 import java.time.Duration;
+import java.util.function.BiConsumer;
 import javax.sql.DataSource;
 
 /** An instance of a {@link Projection} with its database. Pass it to the worker. */
@@ -20,6 +21,11 @@ public final class JdbcProjection {
     /** Uses a pool, of which a worker keeps one connection, and two during a rebuild. */
     public JdbcProjection(Object projection, DataSource pool) {
         model = ProjectionModel.of(projection, pool::getConnection);
+    }
+
+    /** Uses a pool, and has a framework make each call of a method, in the same thread and with its own set-up. */
+    public JdbcProjection(Object projection, DataSource pool, BiConsumer<Sql, Runnable> around) {
+        model = ProjectionModel.of(projection, pool::getConnection, around);
     }
 
     /** Waits until the tables include a command's events, or fails with TIMEOUT. It works in any process. */

@@ -7,7 +7,7 @@ import java.lang.annotation.Target;
 
 /** Marks a component of an event as personal data, which {@code troupe erase SUBJECT/ID} replaces. */
 @Retention(RetentionPolicy.RUNTIME)
-@Target(ElementType.RECORD_COMPONENT)
+@Target({ElementType.RECORD_COMPONENT, ElementType.PARAMETER})
 public @interface Personal {
 
     /** Returns the kind of person, such as "customer". */

@@ -33,7 +33,7 @@ public final class Refused extends TroupeException {
     }
 
     /** Creates a refusal with a kind, whose JSON may have about 300 bytes. */
-    public Refused(String reason, Record details) {
+    public Refused(String reason, Object details) {
         this(reason, kindOf(details.getClass()), Json.text(details), Buffer.EMPTY);
         Arguments.check(
                 Buffer.utf8(suffix()).length <= TEXT_MAX - REASON_MIN,
@@ -56,7 +56,7 @@ public final class Refused extends TroupeException {
     }
 
     /** Refuses the command with a kind unless the condition holds. */
-    public static void require(boolean condition, String reason, Record details) {
+    public static void require(boolean condition, String reason, Object details) {
         if (!condition) {
             throw new Refused(reason, details);
         }
@@ -84,7 +84,7 @@ public final class Refused extends TroupeException {
     }
 
     /** Returns the details if the refusal is of this kind. */
-    public <T extends Record> Optional<T> as(Class<T> type) {
+    public <T> Optional<T> as(Class<T> type) {
         return kind.equals(kindOf(type))
                 ? Optional.of(type.cast(Codecs.MESSAGES.of(type).decode(fields.getBytes(UTF_8), false)))
                 : Optional.empty();
@@ -136,6 +136,7 @@ public final class Refused extends TroupeException {
     }
 
     private static String kindOf(Class<?> type) {
+        Arguments.check(Reflection.isRecord(type), "a refusal's details must be a record, found %s", type.getName());
         return Arguments.matching("a kind of refusal", Codecs.nameOf(type, type.getSimpleName()), "\\w+");
     }
 }

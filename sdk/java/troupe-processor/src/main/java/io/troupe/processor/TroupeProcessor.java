@@ -24,14 +24,24 @@ public final class TroupeProcessor extends AbstractProcessor {
     public boolean process(Set<? extends TypeElement> annotations, RoundEnvironment round) {
         Source source = new Source(processingEnv);
         for (TypeElement type : ElementFilter.typesIn(round.getElementsAnnotatedWith(Aggregate.class))) {
-            new AggregateCheck(source, type).run();
+            if (!isKotlin(type)) {
+                new AggregateCheck(source, type).run();
+            }
             new CommandsWriter(source, type).write();
         }
         Set<Class<? extends Annotation>> markers = new HashSet<>(ConsumerCheck.KINDS);
         markers.add(Follows.class);
         for (TypeElement type : ElementFilter.typesIn(round.getElementsAnnotatedWithAny(markers))) {
-            new ConsumerCheck(source, type).run();
+            if (!isKotlin(type)) {
+                new ConsumerCheck(source, type).run();
+            }
         }
         return false;
+    }
+
+    /** The stubs of kapt have no bodies and no permitted subclasses, so the worker's own checks have to do. */
+    private static boolean isKotlin(TypeElement type) {
+        return type.getAnnotationMirrors().stream()
+                .anyMatch(one -> one.getAnnotationType().toString().equals("kotlin.Metadata"));
     }
 }

@@ -163,7 +163,7 @@ public final class AggregateFixture<A> {
     }
 
     /** Asserts a refusal with a kind and its fields. */
-    public AggregateFixture<A> thenRefused(Record details) {
+    public AggregateFixture<A> thenRefused(Object details) {
         Checks.check(
                 refused().as(details.getClass()).equals(Optional.of(details)),
                 "expected the refusal %s, found %s",

@@ -3,6 +3,7 @@ package io.troupe.internal;
 import java.lang.annotation.Annotation;
 import java.lang.reflect.AnnotatedParameterizedType;
 import java.lang.reflect.AnnotatedType;
+import java.lang.reflect.AnnotatedWildcardType;
 import java.lang.reflect.Constructor;
 import java.lang.reflect.Field;
 import java.lang.reflect.InvocationTargetException;
@@ -124,7 +125,14 @@ public final class Reflection {
 
     public static AnnotatedType argument(AnnotatedType type, int index) {
         Arguments.check(type instanceof AnnotatedParameterizedType, "%s needs its type arguments", type);
-        return ((AnnotatedParameterizedType) type).getAnnotatedActualTypeArguments()[index];
+        AnnotatedType found = ((AnnotatedParameterizedType) type).getAnnotatedActualTypeArguments()[index];
+        // Kotlin compiles a parameter's List<T> as List<? extends T>.
+        return found instanceof AnnotatedWildcardType wildcard ? wildcard.getAnnotatedUpperBounds()[0] : found;
+    }
+
+    /** Tells whether a class is a record, or a data class or data object of Kotlin. */
+    public static boolean isRecord(Class<?> type) {
+        return type.isRecord() || Kotlin.isData(type);
     }
 
     public static String label(Method method) {

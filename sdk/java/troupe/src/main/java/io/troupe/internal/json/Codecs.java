@@ -4,6 +4,7 @@ import com.fasterxml.jackson.databind.JsonNode;
 import io.troupe.Name;
 import io.troupe.Union;
 import io.troupe.internal.Arguments;
+import io.troupe.internal.Kotlin;
 import io.troupe.internal.Reflection;
 import java.lang.reflect.AnnotatedElement;
 import java.lang.reflect.AnnotatedType;
@@ -14,6 +15,7 @@ import java.util.ArrayDeque;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.Collection;
+import java.util.Comparator;
 import java.util.EnumMap;
 import java.util.EnumSet;
 import java.util.HashMap;
@@ -72,20 +74,25 @@ public final class Codecs {
 
     /** Returns the codec of a type, which any annotation named Nullable on it or on its owner makes nullable. */
     public Codec of(AnnotatedType type, AnnotatedElement owner) {
+        return of(type, owner, Kotlin.nulls(owner));
+    }
+
+    /** Returns the codec of a type that Kotlin may have declared nullable too. */
+    public Codec of(AnnotatedType type, AnnotatedElement owner, Kotlin.Nulls nulls) {
         Class<?> raw = Reflection.raw(type.getType());
         if (raw == Optional.class) {
-            return new NullableCodec(bare(Reflection.argument(type, 0)), true);
+            return new NullableCodec(bare(Reflection.argument(type, 0), nulls.argument(0)), true);
         }
         boolean isNullable = Stream.of(type.getAnnotations(), owner.getAnnotations())
                 .flatMap(Stream::of)
                 .anyMatch(one -> one.annotationType().getSimpleName().equals("Nullable"));
         Arguments.check(!isNullable || !raw.isPrimitive(), "%s cannot be null", raw);
-        return isNullable || isState && !raw.isPrimitive() && raw != JsonNode.class
-                ? new NullableCodec(bare(type), false)
-                : bare(type);
+        return isNullable || nulls.isAllowed() || isState && !raw.isPrimitive() && raw != JsonNode.class
+                ? new NullableCodec(bare(type, nulls), false)
+                : bare(type, nulls);
     }
 
-    private Codec bare(AnnotatedType type) {
+    private Codec bare(AnnotatedType type, Kotlin.Nulls nulls) {
         Class<?> raw = Reflection.raw(type.getType());
         if (!isContainer(raw)) {
             return of(raw);
@@ -99,10 +106,11 @@ public final class Codecs {
                 // This keeps the stored order until like() applies the field's comparator.
                 factory = () -> new TreeSet<>((added, present) -> added.equals(present) ? 0 : 1);
             }
-            return new ListCodec(of(first, first), factory, raw == Set.class || raw == HashSet.class);
+            boolean isUnordered = raw == Set.class || raw == HashSet.class;
+            return new ListCodec(of(first, first, nulls.argument(0)), factory, isUnordered);
         }
         AnnotatedType second = Reflection.argument(type, 1);
-        return new MapCodec(bare(first), of(second, second), factory(MAPS, raw));
+        return new MapCodec(bare(first, nulls.argument(0)), of(second, second, nulls.argument(1)), factory(MAPS, raw));
     }
 
     public synchronized Codec of(Class<?> type) {
@@ -128,9 +136,9 @@ public final class Codecs {
                 type.getName());
         if (type.isEnum()) {
             defineEnum(type);
-        } else if (type.isRecord()) {
+        } else if (Reflection.isRecord(type)) {
             defineRecord(type, null, codec -> made.put(type, codec));
-        } else if (type.isSealed() && type.isInterface()) {
+        } else if (type.isSealed() && Modifier.isAbstract(type.getModifiers())) {
             String tag = type.isAnnotationPresent(Union.class)
                     ? type.getAnnotation(Union.class).tag()
                     : "kind";
@@ -162,23 +170,28 @@ public final class Codecs {
     }
 
     private void defineRecord(Class<?> type, String tag, Consumer<Codec> register) {
-        Arguments.check(type.isRecord(), "%s must be a record", type.getName());
-        RecordComponent[] components = type.getRecordComponents();
-        Function<Object[], Object> constructor = Reflection.constructor(
-                type, Stream.of(components).map(RecordComponent::getType).toArray(Class<?>[]::new));
+        Arguments.check(Reflection.isRecord(type), "%s must be a record or a data class", type.getName());
+        Kotlin.Data data = Kotlin.isData(type) ? Kotlin.data(type) : null;
+        List<String> names = data != null
+                ? data.names()
+                : Stream.of(type.getRecordComponents()).map(RecordComponent::getName).toList();
+        List<Field> fields = Reflection.fields(type).stream()
+                .sorted(Comparator.comparingInt(field -> names.indexOf(field.getName())))
+                .toList();
+        Function<Object[], Object> constructor = data != null && data.instance() != null
+                ? values -> data.instance()
+                : Reflection.constructor(type, fields.stream().map(Field::getType).toArray(Class<?>[]::new));
         ObjectCodec codec = new ObjectCodec(
                 type.getSimpleName(),
-                tag == null ? constructor : values -> constructor.apply(Arrays.copyOf(values, components.length)));
+                tag == null ? constructor : values -> constructor.apply(Arrays.copyOf(values, names.size())));
         register.accept(codec);
-        for (RecordComponent component : components) {
-            Field field = Reflection.fields(type).stream()
-                    .filter(one -> one.getName().equals(component.getName()))
-                    .findFirst()
-                    .orElseThrow();
+        for (int i = 0; i < names.size(); i++) {
+            Field field = fields.get(i);
+            AnnotatedElement declared = data != null ? data.parameters().get(i) : type.getRecordComponents()[i];
             codec.add(
                     field.getName(),
-                    component,
-                    () -> of(field.getAnnotatedType(), field),
+                    declared,
+                    () -> of(field.getAnnotatedType(), field, Kotlin.nulls(declared)),
                     value -> Reflection.get(field, value));
         }
         if (tag != null) {

@@ -32,7 +32,11 @@ public final class EventModel {
     private final TreeMap<Integer, Method> upcasters = new TreeMap<>();
 
     EventModel(Class<?> type, Method evolve) {
-        Arguments.check(type.isRecord(), "%s: the event %s must be a record", Reflection.label(evolve), type.getName());
+        Arguments.check(
+                Reflection.isRecord(type),
+                "%s: the event %s must be a record or a data class",
+                Reflection.label(evolve),
+                type.getName());
         this.type = type;
         this.evolve = evolve;
         name = Arguments.matching("an event's name", Codecs.nameOf(type, type.getSimpleName()), Arguments.MESSAGE_NAME);

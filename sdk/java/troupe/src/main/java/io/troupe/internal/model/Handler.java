@@ -2,8 +2,10 @@ package io.troupe.internal.model;
 
 import io.troupe.Command;
 import io.troupe.Context;
+import io.troupe.Personal;
 import io.troupe.Reply;
 import io.troupe.internal.Arguments;
+import io.troupe.internal.Kotlin;
 import io.troupe.internal.Reflection;
 import io.troupe.internal.json.Codec;
 import io.troupe.internal.json.Codecs;
@@ -45,6 +47,8 @@ public final class Handler {
         Parameter[] parameters = method.getParameters();
         for (int i = 0; i < parameters.length; i++) {
             Parameter parameter = parameters[i];
+            Arguments.check(
+                    !parameter.isAnnotationPresent(Personal.class), "%s: @Personal belongs on an event's field", name);
             int index = contextIndex < 0 ? i : i - 1;
             if (parameter.getType() == Context.class && contextIndex < 0) {
                 contextIndex = i;
@@ -59,7 +63,7 @@ public final class Handler {
         AnnotatedType result = method.getAnnotatedReturnType();
         if (isCommand) {
             reply = method.getReturnType() == Reply.class
-                    ? Codecs.MESSAGES.of(Reflection.argument(result, 0), result)
+                    ? Codecs.MESSAGES.of(Reflection.argument(result, 0), result, Kotlin.nulls(method).argument(0))
                     : null;
         } else {
             reply = Codecs.MESSAGES.of(result, method);

@@ -113,11 +113,18 @@ final class Snapshots {
         } else if (value instanceof Collection<?> || value instanceof JsonNode) {
             parts = StreamSupport.stream(((Iterable<?>) value).spliterator(), false);
         } else {
-            List<Field> fields = Reflection.fields(value.getClass());
-            isMutable = fields.stream().anyMatch(field -> !Modifier.isFinal(field.getModifiers()));
-            parts = fields.stream().map(field -> Reflection.get(field, value));
+            isMutable = hasVariable(value);
+            parts = Reflection.fields(value.getClass()).stream().map(field -> Reflection.get(field, value));
         }
         return Stream.concat(Stream.ofNullable(isMutable ? value : null), parts.flatMap(Snapshots::mutableIn));
+    }
+
+    private static boolean isContainer(Object value) {
+        return value instanceof Collection<?> || value instanceof Map<?, ?>;
+    }
+
+    private static boolean hasVariable(Object value) {
+        return Reflection.fields(value.getClass()).stream().anyMatch(field -> !Modifier.isFinal(field.getModifiers()));
     }
 
     private static boolean hasAccessOrder(Object value) {
@@ -134,6 +141,8 @@ final class Snapshots {
         String name = value.getClass().getName();
         return name.startsWith("java.util.ImmutableCollections")
                 || name.startsWith("java.util.Collections$Empty")
+                || name.startsWith("kotlin.collections.Empty")
+                || name.startsWith("kotlin.collections.builders.")
                 || name.startsWith("java.util.Collections$Singleton");
     }
 
@@ -149,7 +158,7 @@ final class Snapshots {
             }
             return;
         }
-        boolean isValue = kept instanceof Record || kept instanceof Optional<?> || isReadOnly(kept);
+        boolean isValue = isContainer(kept) ? isReadOnly(kept) : !hasVariable(kept);
         require(isValue || mutable.add(kept), field, SHARES);
         boolean isHashed = HASHED.contains(kept.getClass());
         require(

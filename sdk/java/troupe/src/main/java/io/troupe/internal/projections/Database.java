@@ -175,7 +175,7 @@ public final class Database implements Sql, AutoCloseable {
         if (value instanceof Optional<?> optional) {
             return parameter(optional.orElse(null));
         }
-        if (value instanceof Record
+        if (value != null && Reflection.isRecord(value.getClass())
                 || value instanceof Collection<?>
                 || value instanceof Map<?, ?>
                 || value instanceof Stored<?>) {

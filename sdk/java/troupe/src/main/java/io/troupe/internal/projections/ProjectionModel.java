@@ -5,6 +5,7 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import io.troupe.Projection;
 import io.troupe.Sql;
 import io.troupe.internal.model.ConsumerModel;
+import java.lang.reflect.Method;
 import java.security.GeneralSecurityException;
 import java.security.MessageDigest;
 import java.sql.Connection;
@@ -16,23 +17,38 @@ import java.util.Map;
 import java.util.Set;
 import java.util.TreeSet;
 import java.util.concurrent.Callable;
+import java.util.function.BiConsumer;
 import java.util.regex.Pattern;
 import java.util.stream.Stream;
 
 /** A projection's methods and options, and the way to its database. */
-public record ProjectionModel(ConsumerModel consumer, Projection options, String source, Callable<Connection> connect) {
+public record ProjectionModel(
+        ConsumerModel consumer,
+        Projection options,
+        String source,
+        Callable<Connection> connect,
+        BiConsumer<Sql, Runnable> around) {
     private static final Pattern CREATED = Pattern.compile(
             "(?i)\\bCREATE\\s+(?:\\w+\\s+)?TABLE\\s+(?:IF\\s+NOT\\s+EXISTS\\s+)?(?:\\S+?\\.)?[\"`\\[]?(\\w+)");
     private static final Pattern DROP = Pattern.compile(
             "(?i)\\bDROP\\s+(TABLE|VIEW|INDEX|TRIGGER|TYPE|SEQUENCE|FUNCTION)\\s+(?!\\s|IF\\b|CONCURRENTLY\\b)");
 
     public static ProjectionModel of(Object target, Callable<Connection> connect) {
+        return of(target, connect, (db, method) -> method.run());
+    }
+
+    public static ProjectionModel of(Object target, Callable<Connection> connect, BiConsumer<Sql, Runnable> around) {
         Projection options = ConsumerModel.options(target, Projection.class);
         return new ProjectionModel(
                 new ConsumerModel(target, options.value(), options.version(), Sql.class),
                 options,
                 ConsumerModel.classOf(target).getSimpleName(),
-                connect);
+                connect,
+                around);
+    }
+
+    void apply(Method handler, Object event, Sql db) {
+        around.accept(db, () -> consumer.invoke(handler, event, db));
     }
 
     public String name() {

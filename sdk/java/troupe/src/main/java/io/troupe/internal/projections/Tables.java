@@ -86,7 +86,7 @@ record Tables(ProjectionModel model, Database db, JsonNode writer) {
             try {
                 if (handler != null && !skipped.contains(i)) {
                     event = consumer.decoder().decode(events.get(i));
-                    consumer.invoke(handler, event, db);
+                    model.apply(handler, event, db);
                     db.endEvent();
                 }
             } catch (Exception | Error e) {

@@ -1,0 +1,5 @@
+package bank;
+
+import org.springframework.data.repository.CrudRepository;
+
+interface Balances extends CrudRepository<Balance, String> {}

@@ -1,0 +1,100 @@
+package io.troupe.spring;
+
+import io.troupe.Aggregate;
+import io.troupe.Follows;
+import io.troupe.JdbcProjection;
+import io.troupe.Mapper;
+import io.troupe.Projection;
+import io.troupe.Unique;
+import io.troupe.Worker;
+import io.troupe.internal.model.ConsumerModel;
+import java.lang.annotation.Annotation;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.stream.Stream;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
+import org.springframework.beans.factory.config.BeanDefinition;
+import org.springframework.boot.autoconfigure.AutoConfigurationPackages;
+import org.springframework.context.ConfigurableApplicationContext;
+import org.springframework.context.SmartLifecycle;
+import org.springframework.context.annotation.ClassPathScanningCandidateComponentProvider;
+import org.springframework.core.type.filter.AnnotationTypeFilter;
+import org.springframework.util.ClassUtils;
+
+/** Finds the application's parts, and serves them from before its web server starts until after that has stopped. */
+final class WorkerLifecycle implements SmartLifecycle {
+    private static final Logger LOG = LoggerFactory.getLogger(WorkerLifecycle.class);
+
+    private final ConfigurableApplicationContext context;
+    private final TroupeProperties properties;
+    private final Projections projections;
+    private volatile Worker worker;
+
+    WorkerLifecycle(ConfigurableApplicationContext context, TroupeProperties properties, Projections projections) {
+        this.context = context;
+        this.properties = properties;
+        this.projections = projections;
+    }
+
+    private Stream<Class<?>> scan(Class<? extends Annotation> annotation) {
+        var scanner = new ClassPathScanningCandidateComponentProvider(false, context.getEnvironment());
+        scanner.setResourceLoader(context);
+        scanner.addIncludeFilter(new AnnotationTypeFilter(annotation));
+        return AutoConfigurationPackages.get(context).stream()
+                .flatMap(name -> scanner.findCandidateComponents(name).stream())
+                .map(BeanDefinition::getBeanClassName)
+                .distinct()
+                .sorted()
+                .map(name -> ClassUtils.resolveClassName(name, context.getClassLoader()));
+    }
+
+    private List<Object> parts() {
+        List<Object> parts = new ArrayList<>(scan(Aggregate.class).toList());
+        for (Object bean : context.getBeansWithAnnotation(Follows.class).values()) {
+            boolean isProjection = ConsumerModel.classOf(bean).isAnnotationPresent(Projection.class);
+            parts.add(isProjection ? projections.bind(bean) : bean);
+        }
+        Stream.of(Unique.class, Mapper.class, JdbcProjection.class)
+                .forEach(type -> parts.addAll(context.getBeansOfType(type).values()));
+        scan(Follows.class)
+                .filter(type -> context.getBeanNamesForType(type).length == 0)
+                .forEach(type -> LOG.warn("{} is not a bean; unless a JdbcProjection holds it, add @Component", type));
+        return parts;
+    }
+
+    @Override
+    public void start() {
+        List<Object> parts = properties.worker().enabled() ? parts() : List.of();
+        if (parts.isEmpty()) {
+            LOG.info("no worker runs in this application");
+            return;
+        }
+        worker = properties.workerBuilder(parts).start().awaitReady(properties.worker().startTimeout());
+        var hasFailed = worker.onExit().handle((stopped, error) -> error != null);
+        // This thread is no daemon, so it also keeps an application without a web server alive.
+        Thread keeper = new Thread(() -> {
+            if (hasFailed.join()) {
+                context.close();
+            }
+        }, "troupe-keeper");
+        keeper.setDaemon(false);
+        keeper.start();
+    }
+
+    @Override
+    public void stop() {
+        worker.close();
+        worker = null;
+    }
+
+    @Override
+    public boolean isRunning() {
+        return worker != null;
+    }
+
+    @Override
+    public int getPhase() {
+        return 0;
+    }
+}
