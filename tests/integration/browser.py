@@ -13,6 +13,7 @@ import base64
 import json
 import os
 import shutil
+import socket
 import subprocess
 import tempfile
 import time
@@ -37,8 +38,12 @@ class Browser:
         self.key = key
         self.folder = tempfile.mkdtemp(prefix="troupe-browser-")
         self.session = None
-        self.driver = subprocess.Popen([_find("chromedriver"), "--port=0"], stdout=subprocess.PIPE,
-                                       stderr=subprocess.DEVNULL, text=True,
+        # With --port=0 the driver takes a port that is free in IPv6, and exits if it is in use in IPv4.
+        holder = socket.socket()
+        holder.bind(("127.0.0.1", 0))
+        holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        self.driver = subprocess.Popen([_find("chromedriver"), "--port=%d" % holder.getsockname()[1]],
+                                       stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True,
                                        env=dict(os.environ, HOME=self.folder, TMPDIR=self.folder))
         try:
             self.url = "http://127.0.0.1:%d" % self._port()
@@ -46,12 +51,15 @@ class Browser:
         except BaseException:
             self.close()
             raise
+        finally:
+            holder.close()
 
     def _port(self):
+        line = ""
         for line in self.driver.stdout:
             if "started successfully on port" in line:
                 return int(line.rsplit(" ", 1)[1].strip(" .\n"))
-        raise RuntimeError("chromedriver does not start")
+        raise RuntimeError("chromedriver does not start: " + line)
 
     def _begin(self, width, height, scale, dark):
         flags = FLAGS + ["--user-data-dir=" + os.path.join(self.folder, "profile"),
