@@ -24,9 +24,11 @@ PLACES = {
     "docs/shop/typescript/package.json": r"troupe-" + NUMBER,
 }
 
+
 def find(path: str, pattern: str) -> list[str]:
     with open(os.path.join(ROOT, path), encoding="utf-8") as file:
         return re.findall(pattern, file.read(), re.M)
+
 
 def problems() -> list[str]:
     versions = find("CHANGELOG.md", r"^## " + NUMBER + "$")
@@ -43,6 +45,7 @@ def problems() -> list[str]:
     for version in set(find("actors/catalog/features.c", '"' + NUMBER + '"')) - set(versions):
         found.append("actors/catalog/features.c: CHANGELOG.md has no version " + version)
     return found
+
 
 if __name__ == "__main__":
     sys.exit("\n".join(problems()) or None)
