@@ -7,6 +7,7 @@ import io.troupe.Delete;
 import io.troupe.Effect;
 import io.troupe.Evolve;
 import io.troupe.Follows;
+import io.troupe.Inline;
 import io.troupe.JdbcProjection;
 import io.troupe.Name;
 import io.troupe.On;
@@ -57,6 +58,9 @@ public class Protocol {
     @Name("cash")
     record Cash() implements Method {}
 
+    @Inline
+    record Pair(String first, long second) {}
+
     record Values(
             @Default("[]") List<String> text,
             @Default("[]") List<Boolean> flag,
@@ -74,6 +78,7 @@ public class Protocol {
             @Default("[]") List<Optional<Long>> maybe,
             @Default("[]") List<List<Long>> sequence,
             @Default("[]") List<Set<String>> distinct,
+            @Default("[]") List<Pair> pair,
             @Default("[]") List<Map<String, Long>> named,
             @Default("[]") List<Map<Long, String>> numbered,
             @Default("[]") List<Line> line,

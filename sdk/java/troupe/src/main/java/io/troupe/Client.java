@@ -189,8 +189,8 @@ public final class Client implements AutoCloseable {
     }
 
     private <A> A state(Class<A> aggregate, String id, Buffer moment) {
-        JsonNode found =
-                json(new Call(Call.Kind.STATE, AggregateModel.of(aggregate).name(), id, "", moment.toArray()).routed());
+        String type = AggregateModel.withCode(aggregate).name();
+        JsonNode found = json(new Call(Call.Kind.STATE, type, id, "", moment.toArray()).routed());
         return aggregate.cast(Codecs.STATES.of(aggregate).decode(Json.bytes(found.get("state")), false));
     }
 

@@ -58,7 +58,7 @@ public final class Worker implements AutoCloseable {
                         !type.isAnnotationPresent(Follows.class),
                         "pass an instance of %s, not its class",
                         type.getSimpleName());
-                models.add(AggregateModel.of(type));
+                models.add(AggregateModel.withCode(type));
             } else if (part instanceof Unique unique) {
                 models.add(unique.model());
             } else if (part instanceof Mapper mapper) {

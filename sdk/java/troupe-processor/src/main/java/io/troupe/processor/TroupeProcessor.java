@@ -2,6 +2,7 @@ package io.troupe.processor;
 
 import io.troupe.Aggregate;
 import io.troupe.Follows;
+import io.troupe.internal.Contract;
 import java.lang.annotation.Annotation;
 import java.util.HashSet;
 import java.util.Set;
@@ -24,6 +25,9 @@ public final class TroupeProcessor extends AbstractProcessor {
     public boolean process(Set<? extends TypeElement> annotations, RoundEnvironment round) {
         Source source = new Source(processingEnv);
         for (TypeElement type : ElementFilter.typesIn(round.getElementsAnnotatedWith(Aggregate.class))) {
+            if (type.getAnnotation(Contract.class) != null) {
+                continue;
+            }
             if (!isKotlin(type)) {
                 new AggregateCheck(source, type).run();
             }

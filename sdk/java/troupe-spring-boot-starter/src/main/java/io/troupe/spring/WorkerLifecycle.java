@@ -7,6 +7,7 @@ import io.troupe.Mapper;
 import io.troupe.Projection;
 import io.troupe.Unique;
 import io.troupe.Worker;
+import io.troupe.internal.Contract;
 import io.troupe.internal.model.ConsumerModel;
 import java.lang.annotation.Annotation;
 import java.util.ArrayList;
@@ -50,7 +51,9 @@ final class WorkerLifecycle implements SmartLifecycle {
     }
 
     private List<Object> parts() {
-        List<Object> parts = new ArrayList<>(scan(Aggregate.class).toList());
+        List<Object> parts = new ArrayList<>(scan(Aggregate.class)
+                .filter(type -> !type.isAnnotationPresent(Contract.class))
+                .toList());
         for (Object bean : context.getBeansWithAnnotation(Follows.class).values()) {
             boolean isProjection = ConsumerModel.classOf(bean).isAnnotationPresent(Projection.class);
             parts.add(isProjection ? projections.bind(bean) : bean);

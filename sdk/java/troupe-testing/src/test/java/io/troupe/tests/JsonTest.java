@@ -6,8 +6,10 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import io.troupe.Inline;
 import io.troupe.Name;
 import io.troupe.Nullable;
+import io.troupe.Personal;
 import io.troupe.Refused;
 import io.troupe.Union;
 import io.troupe.internal.json.Codecs;
@@ -134,5 +136,30 @@ class JsonTest {
         assertEquals(
                 "{\"stops\":[\"b\",\"a\"],\"by\":\"Road\"}",
                 Json.text(new Road(new LinkedHashSet<>(List.of("b", "a")))));
+    }
+
+    @Inline
+    record Sku(long value) {
+        Sku {
+            new Positive((int) value);
+        }
+    }
+
+    @Inline
+    record Place(Sku sku, @Nullable String shelf) {}
+
+    record Stock(Map<Sku, Place> places) {}
+
+    @Inline
+    record Email(@Personal("user") String value) {}
+
+    @Test
+    void anInlineRecordHasNoFieldNames() {
+        converts(Stock.class, "{'places':{'7':[8,null]}}", "{'places':{'7':[8,null]}}");
+        assertEquals(new Place(new Sku(8), "a"), read(Place.class, "[8,'a']"));
+        for (String json : List.of("[8]", "[8,'a',1]", "[0,'a']", "[{'value':8},'a']")) {
+            assertThrows(Mismatch.class, () -> read(Place.class, json), json);
+        }
+        assertThrows(IllegalArgumentException.class, () -> Codecs.MESSAGES.of(Email.class));
     }
 }

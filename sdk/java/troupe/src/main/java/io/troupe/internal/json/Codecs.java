@@ -1,6 +1,7 @@
 package io.troupe.internal.json;
 
 import com.fasterxml.jackson.databind.JsonNode;
+import io.troupe.Inline;
 import io.troupe.Name;
 import io.troupe.Union;
 import io.troupe.internal.Arguments;
@@ -136,6 +137,12 @@ public final class Codecs {
                 type.getName());
         if (type.isEnum()) {
             defineEnum(type);
+        } else if (type.isAnnotationPresent(Inline.class) && isState) {
+            // The field of a state may be null, which could not be told from a null in place of the record.
+            made.put(type, MESSAGES.of(type));
+        } else if (type.isAnnotationPresent(Inline.class)) {
+            defineRecord(type, null, codec -> made.put(type, new InlineCodec(codec)));
+            ((InlineCodec) made.get(type)).check(type);
         } else if (Reflection.isRecord(type)) {
             defineRecord(type, null, codec -> made.put(type, codec));
         } else if (type.isSealed() && Modifier.isAbstract(type.getModifiers())) {
@@ -169,7 +176,7 @@ public final class Codecs {
         made.put(type, new EnumCodec(type.getSimpleName(), byName));
     }
 
-    private void defineRecord(Class<?> type, String tag, Consumer<Codec> register) {
+    private void defineRecord(Class<?> type, String tag, Consumer<ObjectCodec> register) {
         Arguments.check(Reflection.isRecord(type), "%s must be a record or a data class", type.getName());
         Kotlin.Data data = Kotlin.isData(type) ? Kotlin.data(type) : null;
         List<String> names = data != null
@@ -195,6 +202,7 @@ public final class Codecs {
                     value -> Reflection.get(field, value));
         }
         if (tag != null) {
+            Arguments.check(!type.isAnnotationPresent(Inline.class), "%s is in a union, so it cannot be @Inline", type);
             String name = nameOf(type, type.getSimpleName());
             codec.add(
                     tag,

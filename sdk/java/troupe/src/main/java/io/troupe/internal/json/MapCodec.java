@@ -21,8 +21,9 @@ final class MapCodec extends Codec {
     private final Supplier<Map<Object, Object>> factory;
 
     MapCodec(Codec key, Codec item, Supplier<Map<Object, Object>> factory) {
+        Codec bare = key instanceof InlineCodec inline ? inline.only() : key;
         Arguments.check(
-                key == Scalars.INT || key == Scalars.LONG || key.isText() && !(key instanceof NullableCodec),
+                bare == Scalars.INT || bare == Scalars.LONG || key.isText() && !(key instanceof NullableCodec),
                 "the keys of a map must be integers, or be written as text");
         this.key = key;
         this.item = item;
@@ -86,6 +87,7 @@ final class MapCodec extends Codec {
     @Override
     public ObjectNode declare(Schema schema) {
         ObjectNode field = schema.holding(item).put("map", true);
-        return key == Scalars.TEXT ? field : field.set("key", key.declare(schema));
+        ObjectNode keys = key.declare(schema);
+        return keys.equals(field("string")) ? field : field.set("key", keys);
     }
 }

@@ -8,6 +8,7 @@ import com.fasterxml.jackson.databind.node.ObjectNode;
 import io.troupe.Default;
 import io.troupe.Personal;
 import io.troupe.internal.Arguments;
+import io.troupe.internal.Contract;
 import io.troupe.internal.wire.Buffer;
 import java.io.IOException;
 import java.lang.reflect.AnnotatedElement;
@@ -27,14 +28,20 @@ public final class ObjectCodec extends Codec {
     /** Stands for an argument that is not sent, so that the aggregate applies its own default. */
     public static final Object OMITTED = new Object();
 
+    final List<Member> members = new ArrayList<>();
     private final String title;
     private final Function<Object[], Object> constructor;
-    private final List<Member> members = new ArrayList<>();
     private final Map<String, Integer> indexes = new LinkedHashMap<>();
 
     /** One member. Its default is kept as JSON, so that no two values share a mutable one. */
     record Member(
-            String name, byte[] label, Codec codec, byte[] fallback, Personal personal, UnaryOperator<Object> getter) {}
+            String name,
+            byte[] label,
+            Codec codec,
+            byte[] fallback,
+            boolean omitsNull,
+            Personal personal,
+            UnaryOperator<Object> getter) {}
 
     public ObjectCodec(String title, Function<Object[], Object> constructor) {
         this.title = title;
@@ -46,7 +53,9 @@ public final class ObjectCodec extends Codec {
         try {
             String name = Codecs.nameOf(element, javaName);
             Codec codec = type.get();
-            Default fallback = element.getAnnotation(Default.class);
+            Default given = element.getAnnotation(Default.class);
+            Contract.Optional optional = element.getAnnotation(Contract.Optional.class);
+            byte[] fallback = given == null ? null : codec.constant(given.value());
             Arguments.check(
                     indexes.put(name, members.size()) == null,
                     "another field, or the tag of its @Union, has the name %s",
@@ -55,7 +64,8 @@ public final class ObjectCodec extends Codec {
                     name,
                     new Buffer().put(Scalars.TEXT.encode(name)).put(':').toArray(),
                     codec,
-                    fallback == null ? null : codec.constant(fallback.value()),
+                    optional == null ? fallback : optional.value().getBytes(UTF_8),
+                    optional != null && !(codec instanceof NullableCodec),
                     element.getAnnotation(Personal.class),
                     getter));
         } catch (IllegalArgumentException e) {
@@ -95,9 +105,13 @@ public final class ObjectCodec extends Codec {
                 if (member.fallback == null) {
                     throw new Mismatch("missing").within("." + member.name);
                 }
-                values[i] = member.codec.decode(member.fallback, true);
+                values[i] = member.fallback.length == 0 ? null : member.codec.decode(member.fallback, true);
             }
         }
+        return construct(values);
+    }
+
+    Object construct(Object[] values) {
         try {
             return constructor.apply(values);
         } catch (IllegalArgumentException e) {
@@ -111,7 +125,7 @@ public final class ObjectCodec extends Codec {
         int index = 0;
         for (Member member : members) {
             Object item = member.getter.apply(value);
-            if (item != OMITTED) {
+            if (item != OMITTED && (item != null || !member.omitsNull)) {
                 out.comma(index++);
                 out.buffer.put(member.label);
                 try {

@@ -9,6 +9,7 @@ import io.troupe.Evolve;
 import io.troupe.Query;
 import io.troupe.Timer;
 import io.troupe.internal.Arguments;
+import io.troupe.internal.Contract;
 import io.troupe.internal.Environment;
 import io.troupe.internal.Reflection;
 import io.troupe.internal.json.Codec;
@@ -18,6 +19,7 @@ import io.troupe.internal.json.PersonalFields;
 import io.troupe.internal.json.Schema;
 import java.lang.reflect.Field;
 import java.lang.reflect.Method;
+import java.nio.charset.StandardCharsets;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.Collection;
@@ -103,6 +105,15 @@ public final class AggregateModel {
 
     public static AggregateModel of(Class<?> type) {
         return MODELS.get(type);
+    }
+
+    /** Returns the model of a class whose code or state is needed. */
+    public static AggregateModel withCode(Class<?> type) {
+        Arguments.check(
+                !type.isAnnotationPresent(Contract.class),
+                "%s was written by troupe generate, so it has no code and no state; call it or follow its events",
+                type.getSimpleName());
+        return of(type);
     }
 
     public static String nameOf(Class<?> type) {
@@ -195,12 +206,15 @@ public final class AggregateModel {
         return handler;
     }
 
-    /** Returns the part of a Type of work.proto that says how events are read. */
-    public ObjectNode declareEvents() {
+    /** Returns the part of a Type of work.proto that says how events are read, or nothing for protobuf. */
+    public byte[] declareEvents() {
+        if (type.isAnnotationPresent(Contract.class)) {
+            return String.join("", type.getAnnotation(Contract.class).value()).getBytes(StandardCharsets.UTF_8);
+        }
         ObjectNode declared = Json.object().put("name", name);
         Schema schema = new Schema(declared);
         events().forEach(event -> declared.withArrayProperty("events").add(event.declare(schema)));
-        return declared;
+        return Json.bytes(declared);
     }
 
     /** Returns a Type of work.proto. */

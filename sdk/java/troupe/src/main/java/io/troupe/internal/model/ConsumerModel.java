@@ -11,7 +11,6 @@ import io.troupe.Stored;
 import io.troupe.internal.Arguments;
 import io.troupe.internal.Environment;
 import io.troupe.internal.Reflection;
-import io.troupe.internal.json.Json;
 import io.troupe.internal.wire.Buffer;
 import io.troupe.internal.wire.Message;
 import java.lang.annotation.Annotation;
@@ -162,8 +161,11 @@ public final class ConsumerModel {
         }
         join.flag(25, handlers.containsKey(Deleted.class)).flag(26, handlers.containsKey(Changed.class));
         for (AggregateModel model : decoder.models().values()) {
-            Buffer reads =
-                    new Buffer().bytes(1, Json.bytes(model.declareEvents())).flag(2, served.contains(model.name()));
+            byte[] declared = model.declareEvents();
+            if (declared.length == 0) {
+                continue;
+            }
+            Buffer reads = new Buffer().bytes(1, declared).flag(2, served.contains(model.name()));
             model.events().stream()
                     .filter(event -> !handlers.containsKey(event.type()))
                     .forEach(event -> reads.text(3, event.name()));

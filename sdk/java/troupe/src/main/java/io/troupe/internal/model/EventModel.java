@@ -3,10 +3,12 @@ package io.troupe.internal.model;
 import com.fasterxml.jackson.databind.node.ObjectNode;
 import io.troupe.Context;
 import io.troupe.Event;
+import io.troupe.Inline;
 import io.troupe.Personal;
 import io.troupe.Tagged;
 import io.troupe.Upcast;
 import io.troupe.internal.Arguments;
+import io.troupe.internal.Contract;
 import io.troupe.internal.Reflection;
 import io.troupe.internal.json.Codec;
 import io.troupe.internal.json.Codecs;
@@ -36,6 +38,11 @@ public final class EventModel {
                 Reflection.isRecord(type),
                 "%s: the event %s must be a record or a data class",
                 Reflection.label(evolve),
+                type.getName());
+        Arguments.check(
+                !type.isAnnotationPresent(Inline.class)
+                        || evolve.getDeclaringClass().isAnnotationPresent(Contract.class),
+                "the event %s cannot be @Inline",
                 type.getName());
         this.type = type;
         this.evolve = evolve;
