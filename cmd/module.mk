@@ -32,3 +32,4 @@ $(B)/cmd/trouped/http/pages.o: $(B)/gen/cmd/trouped/http/pages.inc
 # The files that `troupe init` and `troupe completion` write are compiled in too.
 $(B)/cmd/troupe/completion/completion.o: $(wildcard cmd/troupe/completion/troupe.*)
 $(B)/cmd/troupe/dev/init.o: $(wildcard cmd/troupe/dev/templates/*/*.*)
+$(B)/cmd/troupe/dev/dev.o: cmd/troupe/dev/jvm.sh

@@ -123,15 +123,17 @@ const struct tr_command tr_commands[] = {
 	{"inlet remove", "NAME", "remove an inlet",
 		"If it is added again without --start, it goes on from its position.\n",
 		"troupe inlet remove orders\n", 1, 1, TR_FLAG_CLIENT | TR_FLAG_JSON, tr_inlet},
-	{"init", "python|typescript", "write a small project with tests",
+	{"init", "TEMPLATE", "write a small project with tests",
 		"Writes into the current directory. It overwrites no file, and only adds to an\n"
-		"existing package.json.\n",
+		"existing package.json. The templates are python, typescript, java (with Maven)\n"
+		"and java-gradle.\n",
 		"troupe init python\n", 1, 1, 0, tr_init},
 	{"dev", "FILE", "run a worker on a throw-away node, and reload it",
-		"Runs the Python, TypeScript or JavaScript program, and restarts it whenever a\n"
-		"source file below the current directory changes. The node's data is removed at\n"
-		"the end. Options after -- go to the node.\n",
+		"Runs the Python, TypeScript, JavaScript, Java or Kotlin program, and restarts it\n"
+		"whenever a source file below the current directory changes. The node's data is\n"
+		"removed at the end. Options after -- go to the node.\n",
 		"troupe dev app.py\n"
+		"troupe dev src/main/java/app/App.java\n"
 		"troupe dev app.ts -- --effects-allow 127.0.0.1:8000\n",
 		1, 1, TR_FLAG_DEV, tr_dev},
 	{"work", "", "run C modules or a program as workers",
@@ -162,10 +164,11 @@ const struct tr_command tr_commands[] = {
 	{"describe", "TYPE", "show a type's commands, queries, events and their fields", "",
 		"troupe describe account\n", 1, 1, TR_FLAG_CLIENT | TR_FLAG_WATCH | TR_FLAG_JSON,
 		tr_types},
-	{"generate", "LANGUAGE [TYPE]...", "write a typed client module for python or typescript",
+	{"generate", "LANGUAGE [TYPE]...", "write a typed client for python, typescript or java",
 		"The module has the commands, queries, replies and events of the types (default:\n"
 		"all types that workers run), whatever language they are written in.\n",
 		"troupe generate typescript order stock --out src/shop.ts\n"
+		"troupe generate java --package com.example.shop --out src/main/java\n"
 		"troupe generate python --out shop.py --check\n",
 		1, TR_WORDS_MAX, TR_FLAG_CLIENT | TR_FLAG_GENERATE, tr_generate},
 	{"release list", "", "list the releases of the types that workers run",

@@ -102,7 +102,7 @@ struct tr_options {
 		const char *prefix, *after;
 	} entities;
 	struct {
-		const char *out;
+		const char *out, *package;
 		bool check, bigint;
 	} generate;
 	struct {
@@ -235,7 +235,7 @@ struct tr_command {
 #define TR_FLAG_CAN_STOP  UINT64_C(0x1000000000)       /* --wait DURATION */
 #define TR_FLAG_DEV       UINT64_C(0x10000000000000)   /* arguments after "--" */
 #define TR_FLAG_ENTITIES  UINT64_C(0x1000000000000)    /* --prefix --after --limit */
-#define TR_FLAG_GENERATE  UINT64_C(0x2000000000000)    /* --out --check --bigint */
+#define TR_FLAG_GENERATE  UINT64_C(0x2000000000000)    /* --out --check --bigint --package */
 #define TR_FLAG_IMPORT    UINT64_C(0x1000000000000000) /* --react --renumber and others */
 #define TR_FLAG_DECRYPT   UINT64_C(0x40000000000)      /* --keys */
 #define TR_FLAG_DELETE    UINT64_C(0x80000000000)      /* --why --now --dry-run */

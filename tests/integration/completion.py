@@ -53,7 +53,7 @@ class Offers(unittest.TestCase):
         self.expect("trouped --log-level=de", "--log-level=debug")
         self.expect("troupe help cluster dr", "drain")
         self.expect("troupe backup v", "verify", "FILES")
-        self.expect("troupe init ", "python", "typescript")
+        self.expect("troupe init ", "java", "java-gradle", "python", "typescript")
         self.expect("troupe events a/b --follow --ba", "--backwards")
         self.expect("troupe token add x --preset=read,w", "--preset=read,write")
         self.expect("troupe schedule add --missed ", "once", "skip")

@@ -15,7 +15,9 @@ from node import ROOT, troupe, trouped
 PATIENCE_S = 120
 
 
-class Project(unittest.TestCase):
+class Workspace(unittest.TestCase):
+    program = source = "app.py"
+
     def setUp(self):
         self.home = Path(self.enterContext(tempfile.TemporaryDirectory(prefix="troupe-test-")))
         self.project, self.temporary = self.home / "project", self.home / "tmp"
@@ -41,8 +43,9 @@ class Project(unittest.TestCase):
 
     def dev(self):
         with open(self.home / "log", "w") as log:
-            process = subprocess.Popen([os.path.abspath(troupe()), "dev", "app.py", "--", "--rpc", "tcp://127.0.0.1:0"],
-                                       cwd=self.project, env=self.env, stdin=subprocess.PIPE, stdout=log, stderr=log)
+            process = subprocess.Popen(
+                [os.path.abspath(troupe()), "dev", self.program, "--", "--rpc", "tcp://127.0.0.1:0"],
+                cwd=self.project, env=self.env, stdin=subprocess.PIPE, stdout=log, stderr=log)
         self.addCleanup(process.communicate)
         self.addCleanup(process.terminate)
         self.wait_for_worker(1)
@@ -54,13 +57,15 @@ class Project(unittest.TestCase):
 
     def edit(self, old, new):
         """Saves as editors do, by a rename."""
-        path = self.project / "app.py"
+        path = self.project / self.source
         (self.project / ".app.py.new").write_text(path.read_text().replace(old, new))
         (self.project / ".app.py.new").rename(path)
 
     def add(self, n):
         return json.loads(self.troupe("send", "counter/a", "Add", json.dumps({"n": n}), "--timeout", "120").stdout)
 
+
+class Project(Workspace):
     def test_dev_reloads_keeps_the_data_and_starts_over_on_request(self):
         self.assertEqual(self.troupe("init", "python").returncode, 0)
         dev = self.dev()
@@ -109,7 +114,7 @@ class Project(unittest.TestCase):
         done = self.troupe("init", "python")
         self.assertEqual((done.returncode, os.listdir(self.project)), (2, ["test_app.py"]))
         self.assertIn("test_app.py exists already", done.stderr)
-        self.assertIn("expected python or typescript", self.troupe("init", "cobol").stderr)
+        self.assertIn("expected python, typescript, java", self.troupe("init", "cobol").stderr)
         self.assertIn("cannot read app.py", self.troupe("dev", "app.py").stderr)
 
     def test_init_only_adds_to_a_package_json(self):

@@ -40,7 +40,9 @@ class Odd(Counter):
         pass
 
 
-class Generated(unittest.TestCase):
+class Aggregates(unittest.TestCase):
+    """Runs aggregates in Python, TypeScript and C."""
+
     folder: str
     env: dict[str, str]
 
@@ -74,6 +76,8 @@ class Generated(unittest.TestCase):
         self.assertEqual(done.returncode, code, done.stdout)
         return done.stdout
 
+
+class Generated(Aggregates):
     def test_typescript_calls_python_and_c(self) -> None:
         self.exits(0, troupe(), "generate", "typescript", "odd", "basket", "account", "parcel", "--out", "types.ts")
         self.exits(0, troupe(), "generate", "typescript", "basket", "--bigint", "--out", "big.ts")

@@ -18,7 +18,8 @@ PLACES = {
     **{f"sdk/java/{module}pom.xml": r"troupe-parent</artifactId>\s*<version>" + NUMBER
        for module in ("", "troupe/", "troupe-processor/", "troupe-testing/", "troupe-spring-boot-starter/")},
     **{f"sdk/java/examples/{name}/pom.xml": "<troupe.version>" + NUMBER for name in ("kotlin", "spring")},
-    "docs/java.md": r"troupe[-a-z]*</artifactId><version>" + NUMBER,
+    "cmd/troupe/dev/templates/java/pom.xml": "<troupe.version>" + NUMBER,
+    "cmd/troupe/dev/templates/java/build.gradle": "troupeVersion = '" + NUMBER,
     "packaging/helm/Chart.yaml": r"(?m)^(?:version|appVersion): " + NUMBER,
     "docs/install.md": r"troupe(?:_runtime)?[-:]" + NUMBER,
     "docs/shop/typescript/package.json": r"troupe-" + NUMBER,

@@ -285,7 +285,8 @@ def stage_java(driver):
     driver.build()
     run = driver.execute(["make", "--no-print-directory", "test-java"], "java", 900)
     rows = ["tests/conformance/run.py", "--language", "java", "helper-corrected", "values", "evicted"]
-    return driver.script_cases("sdk/java", run) + driver.script_cases(
+    cases = driver.script_cases("sdk/java", run) + driver.script("tests/java/generated.py", 600)
+    return cases + driver.script_cases(
         "tests/conformance/java", driver.execute([sys.executable, *rows], "conformance-java", 600, SCRIPT_ENV))
 
 

@@ -22,6 +22,7 @@
 #include "cmd/troupe/cluster/child.h"
 #include "cmd/troupe/commands.h"
 #include "cmd/troupe/dev/sources.h"
+#include "cmd/troupe/embed.h"
 #include "cmd/troupe/terminal.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
@@ -32,6 +33,8 @@
 #define POLL_MS      200
 #define GRACE_MS     5000u
 #define URL_MAX      256u
+
+TR_EMBED(tr_dev_jvm, "dev/jvm.sh");
 
 struct dev {
 	const struct tr_options *options;
@@ -222,10 +225,19 @@ static enum tr_exit dev_choose_command(struct dev *dev)
 			printf("troupe dev: Node.js before 22.18 cannot run TypeScript without: "
 			       "npm install --save-dev tsx\n");
 		}
+	} else if (tr_sources_has_extension(dev->file, TR_SOURCES_JVM)) {
+		if (access("pom.xml", F_OK) != 0 && access("build.gradle", F_OK) != 0 &&
+			access("build.gradle.kts", F_OK) != 0) {
+			return TR_FAIL(TR_USAGE, "there is no pom.xml or build.gradle here; run "
+						 "troupe dev in the project's directory");
+		}
+		*word++ = "sh";
+		*word++ = "-c";
+		*word++ = tr_dev_jvm;
 	} else if (strchr(dev->file, '/') == NULL || access(dev->file, X_OK) != 0) {
 		return TR_FAIL(TR_USAGE,
-			"expected a Python, TypeScript or JavaScript file, or the path of a "
-			"program such as ./worker, found \"%.200s\"",
+			"expected a Python, TypeScript, JavaScript, Java or Kotlin file, or the "
+			"path of a program such as ./worker, found \"%.200s\"",
 			dev->file);
 	}
 	*word = dev->file;

@@ -14,6 +14,11 @@ TR_EMBED(tr_init_app_ts, "dev/templates/typescript/app.ts");
 TR_EMBED(tr_init_counter_ts, "dev/templates/typescript/counter.ts");
 TR_EMBED(tr_init_test_ts, "dev/templates/typescript/counter.test.ts");
 TR_EMBED(tr_init_tsconfig, "dev/templates/typescript/tsconfig.json");
+TR_EMBED(tr_init_app_java, "dev/templates/java/App.java");
+TR_EMBED(tr_init_counter_java, "dev/templates/java/Counter.java");
+TR_EMBED(tr_init_test_java, "dev/templates/java/CounterTest.java");
+TR_EMBED(tr_init_pom, "dev/templates/java/pom.xml");
+TR_EMBED(tr_init_gradle, "dev/templates/java/build.gradle");
 
 struct template_file {
 	const char *name, *text;
@@ -35,6 +40,11 @@ static bool init_exists(const char *name)
 
 static enum tr_exit init_write(const char *name, const char *text)
 {
+	for (const char *slash = strchr(name, '/'); slash != NULL; slash = strchr(slash + 1, '/')) {
+		char directory[64];
+		(void)snprintf(directory, sizeof(directory), "%.*s", (int)(slash - name), name);
+		(void)mkdir(directory, 0777); /* A failure shows when the file is opened. */
+	}
 	FILE *file = fopen(name, "wxe");
 	const bool written = file != NULL && fputs(text, file) >= 0;
 	if (file == NULL || fclose(file) != 0 || !written) {
@@ -124,15 +134,38 @@ static enum tr_exit init_typescript(void)
 	return code;
 }
 
+static enum tr_exit init_java(bool gradle)
+{
+	const struct template_file files[] = {
+		{gradle ? "build.gradle" : "pom.xml", gradle ? tr_init_gradle : tr_init_pom, false},
+		{"src/main/java/app/App.java", tr_init_app_java, false},
+		{"src/main/java/app/Counter.java", tr_init_counter_java, false},
+		{"src/test/java/app/CounterTest.java", tr_init_test_java, false},
+		{".gitignore", gradle ? ".gradle/\nbuild/\n" : "target/\n", true}, {0}};
+	const enum tr_exit code = init_write_all(files);
+	if (code == TR_DONE) {
+		printf("\nTroupe's jars are not in Maven Central. Unless you have installed them:\n"
+		       "  mkdir -p ~/.m2 && tar -xf PATH/troupe-*.maven.tgz -C ~/.m2\n"
+		       "\nNext:\n  %s test\n  troupe dev %s\n",
+			gradle ? "gradle" : "mvn", files[1].name);
+	}
+	return code;
+}
+
 enum tr_exit tr_init(const struct tr_options *options)
 {
 	const char *language = options->words[0];
 	if (strcasecmp(language, "typescript") == 0) {
 		return init_typescript();
 	}
+	const bool gradle = strcasecmp(language, "java-gradle") == 0;
+	if (gradle || strcasecmp(language, "java") == 0) {
+		return init_java(gradle);
+	}
 	if (strcasecmp(language, "python") != 0) {
-		return TR_FAIL(
-			TR_USAGE, "expected python or typescript, found \"%.60s\"", language);
+		return TR_FAIL(TR_USAGE,
+			"expected python, typescript, java or java-gradle, found \"%.60s\"",
+			language);
 	}
 	const enum tr_exit code = init_write_all(python_files);
 	if (code == TR_DONE) {

@@ -37,6 +37,19 @@ static bool sources_skips_directory(const FTSENT *entry)
 	       strcmp(entry->fts_name, "__pycache__") == 0 || access(marker, F_OK) == 0;
 }
 
+static bool sources_watches(const char *program, const FTSENT *entry)
+{
+	const char *path = entry->fts_path;
+	if (!tr_sources_has_extension(program, TR_SOURCES_JVM)) {
+		return tr_sources_has_extension(
+			entry->fts_name, ".py .ts .mts .cts .tsx .js .mjs .cjs ");
+	}
+	/* The build writes sources too, but not there. */
+	return entry->fts_info != FTS_D && entry->fts_info != FTS_DP &&
+	       (strncmp(path, "./src/main/", 11) == 0 || strcmp(path, "./pom.xml") == 0 ||
+		       strncmp(path, "./build.gradle", 14) == 0);
+}
+
 bool tr_sources_hash(const char *program, uint64_t *hash)
 {
 	char here[] = ".";
@@ -48,9 +61,7 @@ bool tr_sources_hash(const char *program, uint64_t *hash)
 		if (entry->fts_info == FTS_D && entry->fts_level > 0 &&
 			sources_skips_directory(entry)) {
 			(void)fts_set(tree, entry, FTS_SKIP);
-		} else if (entry->fts_name[0] != '.' &&
-			   tr_sources_has_extension(
-				   entry->fts_name, ".py .ts .mts .cts .tsx .js .mjs .cjs ")) {
+		} else if (entry->fts_name[0] != '.' && sources_watches(program, entry)) {
 			sum += sources_hash_file(entry->fts_path);
 		}
 	}

@@ -1,7 +1,10 @@
 /* command.c - troupe generate: fetches the declarations of types, and writes or checks a module. */
+#include <ctype.h>
 #include <errno.h>
+#include <limits.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include "cmd/text.h"
 #include "cmd/troupe/client.h"
@@ -13,7 +16,7 @@
 struct generating {
 	const struct tr_options *options;
 	struct troupe_client *client;
-	bool python;
+	bool python, java;
 	json_t *names; /* the names of the types, sorted and without duplicates */
 	struct pr_buffer text;
 };
@@ -60,28 +63,6 @@ static enum tr_exit generate_choose(struct generating *all)
 			"no worker has declared a type yet; start the worker once, "
 			"or name a type that `troupe types` lists");
 	}
-	return code;
-}
-
-static enum tr_exit generate_type(struct generating *all, json_t *taken, const char *name)
-{
-	json_t *type = NULL;
-	if (name[0] < 'a' || name[0] > 'z') {
-		return TR_FAIL(TR_USAGE, "\"%s\" is not the name of an aggregate type", name);
-	}
-	enum tr_exit code = generate_fetch(all, name, &type);
-	if (code == TR_DONE && strcmp(cmd_text_of(type, "name"), name) != 0) {
-		code = TR_FAIL(TR_UNAVAILABLE,
-			"the node does not send declarations; it needs Troupe 0.10.0 or later");
-	}
-	if (code == TR_DONE) {
-		struct tr_module module = {
-			.out = &all->text, .taken = taken, .bigint = all->options->generate.bigint};
-		tr_module_begin(&module, type);
-		(all->python ? tr_python_type : tr_typescript_type)(&module);
-		tr_module_end(&module);
-	}
-	json_decref(type);
 	return code;
 }
 
@@ -133,40 +114,121 @@ static enum tr_exit generate_write(const struct generating *all, const char *pat
 	return TR_DONE;
 }
 
-static enum tr_exit generate_module(struct generating *all)
+/* Sends the text to the file, or to standard output if `path` is NULL. */
+static enum tr_exit generate_output(struct generating *all, const char *path)
 {
-	json_t *taken = json_object();
-	enum tr_exit code = generate_choose(all);
-	(all->python ? tr_python_head : tr_typescript_head)(&all->text);
-	for (size_t i = 0; code == TR_DONE && i < json_array_size(all->names); i++) {
-		code = generate_type(all, taken, json_string_value(json_array_get(all->names, i)));
-	}
-	json_decref(taken);
-	if (code != TR_DONE) {
-		return code;
-	}
 	if (all->text.failed) {
 		return TR_FAIL(TR_USAGE, "the module would exceed 16 MiB; name fewer types");
 	}
-	if (all->options->generate.out != NULL) {
-		return generate_write(all, all->options->generate.out);
+	if (path != NULL) {
+		return generate_write(all, path);
 	}
 	return tr_print_text(&all->text) ? TR_DONE : TR_USAGE;
 }
 
+/* Java has a file for each class, in the directory of its package. */
+static enum tr_exit generate_class(struct generating *all, struct tr_module *module)
+{
+	const char *root = all->options->generate.out, *package = all->options->generate.package;
+	char path[PATH_MAX];
+	pr_buffer_clear(&all->text);
+	const char *name = tr_java_class(module, package);
+	if (snprintf(path, sizeof(path), "%s/%s/%s.java", root, package, name) >=
+		(int)sizeof(path)) {
+		return TR_FAIL(TR_USAGE, "the path of --out is too long");
+	}
+	const char *start = path + strlen(root), *last = strrchr(path, '/');
+	for (char *at = path + 1; at <= last; at++) {
+		if (*at == '/' || (*at == '.' && at > start)) {
+			*at = '\0';
+			if (!all->options->generate.check) {
+				(void)mkdir(
+					path, 0777); /* A failure shows when the file is opened. */
+			}
+			*at = '/';
+		}
+	}
+	return generate_output(all, path);
+}
+
+static bool generate_is_package(const char *name)
+{
+	bool starts = true;
+	for (const unsigned char *at = (const unsigned char *)name; *at != 0; at++) {
+		if (!isalpha(*at) && *at != '_' && (starts || (*at != '.' && !isdigit(*at)))) {
+			return false;
+		}
+		starts = *at == '.';
+	}
+	return !starts && strlen(name) <= TR_MODULE_NAME;
+}
+
+static enum tr_exit generate_type(struct generating *all, json_t *taken, const char *name)
+{
+	json_t *type = NULL;
+	if (name[0] < 'a' || name[0] > 'z') {
+		return TR_FAIL(TR_USAGE, "\"%s\" is not the name of an aggregate type", name);
+	}
+	enum tr_exit code = generate_fetch(all, name, &type);
+	if (code == TR_DONE && strcmp(cmd_text_of(type, "name"), name) != 0) {
+		code = TR_FAIL(TR_UNAVAILABLE,
+			"the node does not send declarations; it needs Troupe 0.10.0 or later");
+	}
+	if (code == TR_DONE) {
+		struct tr_module module = {
+			.out = &all->text, .taken = taken, .bigint = all->options->generate.bigint};
+		tr_module_begin(&module, type);
+		if (all->java) {
+			code = generate_class(all, &module);
+		} else {
+			(all->python ? tr_python_type : tr_typescript_type)(&module);
+		}
+		tr_module_end(&module);
+	}
+	json_decref(type);
+	return code;
+}
+
+static enum tr_exit generate_module(struct generating *all)
+{
+	json_t *taken = json_object();
+	enum tr_exit code = generate_choose(all);
+	if (!all->java) {
+		(all->python ? tr_python_head : tr_typescript_head)(&all->text);
+	}
+	for (size_t i = 0; code == TR_DONE && i < json_array_size(all->names); i++) {
+		code = generate_type(all, taken, json_string_value(json_array_get(all->names, i)));
+	}
+	json_decref(taken);
+	return code != TR_DONE || all->java ? code
+					    : generate_output(all, all->options->generate.out);
+}
+
 enum tr_exit tr_generate(const struct tr_options *options)
 {
-	struct generating all = {
-		.options = options, .python = strcmp(options->words[0], "python") == 0};
-	if (!all.python && strcmp(options->words[0], "typescript") != 0) {
-		return TR_FAIL(TR_USAGE, "expected the language python or typescript, found \"%s\"",
-			options->words[0]);
+	const char *language = options->words[0], *package = options->generate.package;
+	struct generating all = {.options = options,
+		.python = strcmp(language, "python") == 0,
+		.java = strcmp(language, "java") == 0};
+	if (!all.python && !all.java && strcmp(language, "typescript") != 0) {
+		return TR_FAIL(TR_USAGE,
+			"expected the language java, python or typescript, found \"%s\"", language);
+	}
+	if (all.java &&
+		(package == NULL || !generate_is_package(package) ||
+			options->generate.out == NULL || options->generate.out[0] == '\0')) {
+		return TR_FAIL(TR_USAGE, "java needs a package and a source directory, as in "
+					 "--package com.example.shop --out src/main/java");
+	}
+	if (!all.java && package != NULL) {
+		return TR_FAIL(TR_USAGE, "--package is for java");
 	}
 	if (options->generate.check && options->generate.out == NULL) {
 		return TR_FAIL(TR_USAGE, "--check needs --out FILE, the file to compare");
 	}
-	if (options->generate.bigint && all.python) {
-		return TR_FAIL(TR_USAGE, "--bigint is for typescript; Python's int has no limit");
+	if (options->generate.bigint && (all.python || all.java)) {
+		return TR_FAIL(TR_USAGE,
+			"--bigint is for typescript; the other languages have 64-bit integers");
 	}
 	all.client = tr_client_open(options);
 	if (all.client == NULL) {

@@ -213,7 +213,8 @@ const char *tr_module_name(
 		size_t size = strlen(type);
 		bool has_type =
 			strncmp(word, type, size) == 0 && isupper((unsigned char)word[size]);
-		(void)snprintf(made, sizeof(made), "%s%s%s", has_type ? "" : type, word, suffix);
+		bool bare = has_type || (module->nests && isupper((unsigned char)word[0]));
+		(void)snprintf(made, sizeof(made), "%s%s%s", bare ? "" : type, word, suffix);
 		tr_module_claim(
 			module->taken, " None True False Date Record Array ReadonlyArray ", made);
 		json_object_set_new(module->names, json_string_value(key), json_string(made));

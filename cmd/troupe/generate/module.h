@@ -23,6 +23,7 @@ struct tr_module {
 	struct pr_buffer *out;
 	json_t *taken; /* the set of the module's top-level names, shared by all its types */
 	bool bigint;   /* --bigint */
+	bool nests;    /* names are nested in a class, so they need not begin with the type's */
 	json_t *type;  /* the declaration */
 	/* The sets of the messages and enums that callers send, and that they receive. */
 	json_t *sent, *received;
@@ -61,5 +62,7 @@ void tr_typescript_head(struct pr_buffer *out);
 void tr_typescript_type(struct tr_module *module);
 void tr_python_head(struct pr_buffer *out);
 void tr_python_type(struct tr_module *module);
+/* Writes a whole source file. Returns the name of its class, which is valid until tr_module_end. */
+const char *tr_java_class(struct tr_module *module, const char *package);
 
 #endif
