@@ -1,4 +1,4 @@
-# make dist: an archive, a wheel, an npm tarball and an OCI image for each architecture, into build/dist.
+# make dist: an archive, a wheel, an npm tarball, a Maven repository and an OCI image per architecture, into build/dist.
 # make test-dist: installs and runs them in bare trees, as root. docs/install.md has both.
 ARCHS ?= amd64 arm64
 DIST  := build/dist
@@ -12,8 +12,8 @@ DIST_CROSS = $(foreach arch,$(filter-out $(shell dpkg --print-architecture),$(AR
 
 .PHONY: dist test-dist
 dist:
-	$(Q)sh packaging/deps.sh dist $(DIST_CROSS)
-	$(Q)$(MAKE) --no-print-directory sdk $(ARCHS:%=dist-programs-%)
+	$(Q)sh packaging/deps.sh dist default-jdk-headless maven $(DIST_CROSS)
+	$(Q)$(MAKE) --no-print-directory sdk java $(ARCHS:%=dist-programs-%)
 	$(Q)$(PYTHON) packaging/dist/package.py $(VERSION) $(ARCHS)
 
 # Remove build/sysroot to get Debian's latest fixes.

@@ -26,10 +26,10 @@ interop: sdk interop-metrics interop-kafka interop-history interop-bucket intero
 	$(Q)$(MAKE) --no-print-directory java
 	$(Q)$(PYTHON) tests/interop/pekko_cart.py
 
-# The examples for Spring Boot and Kotlin. This installs the Java package into Maven's local repository.
+# `troupe init java`, and the examples for Spring Boot and Kotlin. This installs into Maven's local repository.
 .PHONY: interop-jvm
 interop-jvm: install-java
-	$(Q)$(MAKE) --no-print-directory V=release all
+	$(Q)$(PYTHON) tests/interop/java_project.py
 	$(Q)$(PYTHON) tests/interop/jvm_examples.py
 
 # Backups against a real S3 server. WEED=program uses that SeaweedFS instead of conda-forge's.

@@ -1,13 +1,14 @@
 # sdk/java with Maven. Neither `make` nor `make test` needs it.
 #
 #   make java                the jars with their dependencies, and the example worker, in build/java
-#   make install-java        the package, into Maven's local repository
+#   make install-java        the package and this build's node, into MAVEN_REPOSITORY
 #   make test-java           its tests, with real nodes and PostgreSQL, and Checkstyle
 #   make conformance-java    the conformance suite in Java; CONFORMANCE="'field-*' -v" goes to its runner
 #   make chaos-workers-java  `make chaos-workers` with Java, Python and TypeScript workers for the same accounts
 JAVA_SDK := sdk/java
 JAVA_OUT := build/java
 MVN      ?= mvn
+MAVEN_REPOSITORY ?= $(HOME)/.m2/repository
 # A build is too short for the optimizing compiler to pay off.
 JAVA_MVN  = MAVEN_OPTS="-XX:TieredStopAtLevel=1 $$MAVEN_OPTS" $(MVN) -B -q -f $(JAVA_SDK)
 JAVA_SOURCES := $(shell find $(JAVA_SDK) -name target -prune -o -type f -print 2>/dev/null)
@@ -22,8 +23,9 @@ $(JAVA_OUT)/lib.ok: $(JAVA_SOURCES)
 	$(Q)$(JAVA_MVN) -Dmaven.test.skip package
 	$(Q)$(JAVA_COLLECT)
 
-install-java:
-	$(Q)$(JAVA_MVN) -Dmaven.test.skip install
+install-java: $(JAVA_OUT)/lib.ok
+	$(Q)$(MAKE) --no-print-directory V=release all
+	$(Q)python3 -B packaging/dist/maven.py $(VERSION) build/release/cmd/trouped/trouped "$(MAVEN_REPOSITORY)"
 
 test-java:
 	$(Q)$(MAKE) --no-print-directory V=release all

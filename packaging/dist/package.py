@@ -11,6 +11,7 @@ import tempfile
 from pathlib import Path
 
 from bundle import Bundle, Sysroot, output
+from maven import write_repository
 from oci import write_image
 from sbom import write_sbom, write_status
 
@@ -66,6 +67,8 @@ def write_downloads(version: str, arch: str, scratch: Path) -> None:
     add_native(Path(f"build/sdk/troupe_runtime-{version}-py3-none-any.whl"), bundle.directory,
                f"manylinux_2_{bundle.glibc_minor}_{sysroot.machine}", DIST)
     write_npm_tarball(sysroot, bundle, Path(f"build/sdk/troupe-{version}.tgz"), scratch, DIST / f"{name}.npm.tgz")
+    write_repository(version, sysroot.machine, bundle.directory, scratch / "repository")
+    write_tarball(scratch / "repository", DIST / f"{name}.maven.tgz")
     write_image(sysroot, bundle, version, scratch, DIST / f"{name}.oci.tar")
 
 

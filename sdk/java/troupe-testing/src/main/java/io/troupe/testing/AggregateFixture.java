@@ -62,7 +62,7 @@ public final class AggregateFixture<A> {
 
     private AggregateFixture(Class<A> type) {
         this.type = type;
-        model = AggregateModel.of(type);
+        model = AggregateModel.withCode(type);
         entity = replay("test");
     }
 

@@ -8,7 +8,6 @@ import io.troupe.Mapper;
 import io.troupe.Unique;
 import io.troupe.Worker;
 import io.troupe.internal.Arguments;
-import io.troupe.internal.Environment;
 import io.troupe.internal.json.Json;
 import java.io.BufferedReader;
 import java.io.IOException;
@@ -40,15 +39,17 @@ public final class TestNode implements AutoCloseable {
     private Duration timeout = Duration.ofSeconds(30);
 
     private TestNode(List<String> options) {
-        String program = Environment.get("TROUPED");
-        List<String> command = new ArrayList<>(List.of(program.isEmpty() ? "trouped" : program, "--ephemeral"));
-        command.addAll(options);
         try {
+            List<String> command = new ArrayList<>(List.of(NodeBinary.find(), "--ephemeral"));
+            command.addAll(options);
             log = Files.createTempFile("trouped", ".log");
             log.toFile().deleteOnExit();
             process = new ProcessBuilder(command).redirectError(log.toFile()).start();
         } catch (IOException e) {
-            throw new UncheckedIOException("cannot start trouped; put it on the PATH, or set TROUPED to its path", e);
+            throw new UncheckedIOException(
+                    "cannot start trouped, which runs only on Linux; depend on io.troupe:troupe-node with the "
+                            + "classifier " + NodeBinary.PLATFORM + ", or set TROUPED to its path",
+                    e);
         }
         responses = process.inputReader(UTF_8);
     }
