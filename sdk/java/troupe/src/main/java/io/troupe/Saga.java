@@ -12,14 +12,14 @@ import io.troupe.internal.model.EventModel;
 import io.troupe.internal.runs.Execution;
 import io.troupe.internal.runs.Operation;
 import io.troupe.internal.runs.Outcome;
-import io.troupe.internal.wire.Message;
 import java.time.Duration;
 import java.time.Instant;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
+import java.util.TreeSet;
 import java.util.function.Function;
-import java.util.stream.Collectors;
+import java.util.function.Supplier;
 
 /**
  * Gives a process manager its operations, which block until they have an outcome. Those named {@code start}
@@ -178,40 +178,60 @@ public final class Saga {
 
     /** Waits for an event, and throws {@link RunException.WaitTimeout} if none comes in time. */
     public <E> Stored<E> waitFor(Class<?> aggregate, String id, Class<E> event, Duration timeout) {
-        return execution
-                .start(() -> waiting(aggregate, id, event, Arguments.delayMs(timeout)))
-                .get();
+        return startWait(aggregate, id, event, new WaitOptions().timeout(timeout)).get();
     }
 
     /** Starts a wait. It takes its event only when {@link Pending#get} is called, so a race's loser takes none. */
     public <E> Pending<Stored<E>> startWait(Class<?> aggregate, String id, Class<E> event) {
-        return execution.start(() -> waiting(aggregate, id, event, 0));
+        return startWait(aggregate, id, event, new WaitOptions());
     }
 
-    private <E> Operation<Stored<E>> waiting(Class<?> aggregate, String id, Class<E> event, long timeoutMs) {
-        AggregateModel model = AggregateModel.of(aggregate);
-        String names = model.events().stream()
-                .filter(one -> event.isAssignableFrom(one.type()))
-                .map(EventModel::name)
-                .sorted()
-                .collect(Collectors.joining(","));
-        Arguments.check(!names.isEmpty(), "%s is not an event of %s", event.getSimpleName(), model.name());
-        String subject = "the wait for " + names + " of " + model.name() + "/" + id;
-        Map<String, Long> taken = execution.takenEvents();
+    /** Starts a wait with options. */
+    public <E> Pending<Stored<E>> startWait(Class<?> aggregate, String id, Class<E> event, WaitOptions options) {
+        return execution.start(() -> {
+            AggregateModel model = AggregateModel.of(aggregate);
+            List<String> names = model.events().stream()
+                    .filter(one -> event.isAssignableFrom(one.type()))
+                    .map(EventModel::name)
+                    .toList();
+            Arguments.check(!names.isEmpty(), "%s is not an event of %s", event.getSimpleName(), model.name());
+            return waiting(new EventDecoder(List.of(aggregate), List.of()), id, names, options);
+        });
+    }
+
+    /** Starts a wait for any of the named events of an aggregate that has no class here. */
+    public Pending<Stored<JsonNode>> startWait(String type, String id, List<String> events, WaitOptions options) {
+        return execution.start(() -> {
+            Arguments.check(!events.isEmpty(), "a wait needs the name of at least one event");
+            events.forEach(name -> Arguments.matching("an event's name", name, Arguments.MESSAGE_NAME));
+            return waiting(new EventDecoder(List.of(), List.of(type)), id, events, options);
+        });
+    }
+
+    private <E> Operation<Stored<E>> waiting(EventDecoder source, String id, List<String> events, WaitOptions options) {
+        String type = source.types().get(0);
+        String names = String.join(",", new TreeSet<>(events));
+        String subject = "the wait for " + names + " of " + type + "/" + id;
         Operation<Stored<E>> operation =
                 new Operation<>(Operation.Kind.WAIT, names, outcome -> switch (outcome.kind()) {
                     case TIMEOUT -> throw new RunException.WaitTimeout(subject + " has timed out");
                     case DELETED -> throw new RunException.EntityDeleted(subject + " has ended: the entity is deleted");
                     case REFUSED -> throw new Refused(outcome.error());
-                    default -> {
-                        Stored<Object> found = new EventDecoder(List.of(aggregate), List.of())
-                                .decode(new Message(outcome.payload()).message(1));
-                        taken.merge(subject, found.seq(), Math::max);
-                        yield Reflection.cast(found);
-                    }
+                    default -> Reflection.cast(source.decode(outcome.event()));
                 });
-        operation.entity(model.name(), id).fields().number(10, timeoutMs).number(18, taken.getOrDefault(subject, 0L));
-        return operation.flag(Operation.AFTER_GIVEN, taken.containsKey(subject));
+        operation.subject = subject;
+        Long after = options.after != null ? options.after : execution.lastTaken(subject);
+        operation.entity(type, id).fields().number(10, options.timeoutMs).number(18, after == null ? 0 : after);
+        return operation.flag(Operation.AFTER_GIVEN, after != null);
+    }
+
+    /**
+     * Starts a concurrent branch, which uses this Saga and follows its rules. The method and its branches take
+     * turns, and switch only at operations. So they may share variables, and must hold no lock across an operation.
+     * The run waits for all branches, so cancel the loser of a race.
+     */
+    public <T> Pending<T> startBranch(Supplier<T> body) {
+        return execution.branch(body);
     }
 
     /**

@@ -105,6 +105,11 @@ final class BodyCheck extends TreeScanner<Void, Void> {
 
     private void checkCall(MethodInvocationTree call) {
         String name = call.getMethodSelect().toString();
+        for (Tree argument : call.getArguments()) {
+            if (role == Role.SAGA && name.endsWith(".startBranch") && argument instanceof LambdaExpressionTree branch) {
+                scan(branch.getBody(), null);
+            }
+        }
         if (role != Role.DECIDE && VOLATILE.matcher(name).matches()) {
             report(
                     call,

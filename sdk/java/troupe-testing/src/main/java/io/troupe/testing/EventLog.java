@@ -25,17 +25,19 @@ final class EventLog {
 
     Buffer append(Class<?> aggregate, String id, Object event) {
         AggregateModel model = AggregateModel.of(aggregate);
-        Buffer stored = new Buffer()
-                .text(1, model.name())
-                .text(2, id)
-                .number(3, seqs.merge(model.name() + "|" + id, 1L, Long::sum));
-        stored.number(5, ++offset).bytes(8, Json.bytes(event)).number(9, AggregateFixture.START.toEpochMilli());
         if (event instanceof Deleted || event instanceof Changed) {
-            return stored.text(6, "$" + event.getClass().getSimpleName());
+            return append(model.name(), id, "$" + event.getClass().getSimpleName(), event);
         }
         EventModel kind = model.eventOf(event);
+        Buffer stored = append(model.name(), id, kind.name(), event).number(7, kind.version());
         kind.tagsOf(event).forEach(tag -> stored.text(11, tag));
-        return stored.text(6, kind.name()).number(7, kind.version());
+        return stored;
+    }
+
+    Buffer append(String type, String id, String name, Object data) {
+        Buffer stored = new Buffer().text(1, type).text(2, id).number(3, seqs.merge(type + "|" + id, 1L, Long::sum));
+        stored.number(5, ++offset).text(6, name).bytes(8, Json.bytes(data));
+        return stored.number(9, AggregateFixture.START.toEpochMilli());
     }
 
     /**

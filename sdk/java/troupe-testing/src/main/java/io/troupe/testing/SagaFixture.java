@@ -11,6 +11,7 @@ import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.function.Supplier;
 
 /**
  * Tests one run of a process manager without a node, in simulated time. Commands are accepted and steps really
@@ -25,7 +26,7 @@ public final class SagaFixture {
     long cancelAfterMs = Long.MAX_VALUE;
     private SimulatedRun run;
 
-    record Signal(long afterMs, Class<?> aggregate, String id, Object event) {}
+    record Signal(long afterMs, Supplier<Buffer> append) {}
 
     /** Begins a test of an instance of a {@link ProcessManager}. */
     public SagaFixture(Object processManager) {
@@ -50,7 +51,14 @@ public final class SagaFixture {
     /** Lets an entity have an event so long after the run's start. */
     public SagaFixture event(Duration after, Class<?> aggregate, String id, Object event) {
         checkUnstarted();
-        signals.add(new Signal(after.toMillis(), aggregate, id, event));
+        signals.add(new Signal(after.toMillis(), () -> log.append(aggregate, id, event)));
+        return this;
+    }
+
+    /** Lets an entity whose aggregate has no class here have an event, with data such as a Map. */
+    public SagaFixture event(Duration after, String type, String id, String name, Object data) {
+        checkUnstarted();
+        signals.add(new Signal(after.toMillis(), () -> log.append(type, id, name, data)));
         return this;
     }
 
@@ -71,7 +79,7 @@ public final class SagaFixture {
                 "%s does not handle %s",
                 process.consumer().name(),
                 event);
-        run = new SimulatedRun(this, log, process, stored);
+        run = new SimulatedRun(this, process, stored);
         run.play();
         responses
                 .keySet()

@@ -58,7 +58,7 @@ final class SimulatedRun implements Execution.Port {
         }
     }
 
-    SimulatedRun(SagaFixture script, EventLog log, ProcessModel process, Buffer trigger) {
+    SimulatedRun(SagaFixture script, ProcessModel process, Buffer trigger) {
         this.script = script;
         this.process = process;
         cancelMs = script.cancelAfterMs;
@@ -66,11 +66,12 @@ final class SimulatedRun implements Execution.Port {
                 .message(4, new Buffer().message(1, trigger))
                 .number(14, START_MS)
                 .toArray());
+        signals.add(Map.entry(0L, trigger));
         script.signals.stream()
                 .sorted(Comparator.comparingLong(SagaFixture.Signal::afterMs))
                 .forEach(one -> signals.add(Map.entry(
                         one.afterMs(),
-                        log.append(one.aggregate(), one.id(), one.event()).number(9, START_MS + one.afterMs()))));
+                        one.append().get().number(9, START_MS + one.afterMs()))));
     }
 
     void play() {
@@ -215,7 +216,8 @@ final class SimulatedRun implements Execution.Port {
     }
 
     private Due await(Message message) {
-        for (Map.Entry<Long, Buffer> signal : signals) {
+        boolean seesTrigger = (message.integer(9) & Operation.AFTER_GIVEN) != 0;
+        for (Map.Entry<Long, Buffer> signal : signals.subList(seesTrigger ? 0 : 1, signals.size())) {
             Stored<Void> event =
                     EventDecoder.header(new Message(signal.getValue().toArray()));
             boolean isDeletion = event.name().equals(EventDecoder.DELETED);

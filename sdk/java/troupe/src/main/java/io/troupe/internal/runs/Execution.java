@@ -7,6 +7,7 @@ import io.troupe.Saga;
 import io.troupe.internal.Arguments;
 import io.troupe.internal.Failures;
 import io.troupe.internal.Reflection;
+import io.troupe.internal.Threads;
 import io.troupe.internal.model.ConsumerModel;
 import io.troupe.internal.model.EventDecoder;
 import io.troupe.internal.wire.Buffer;
@@ -18,22 +19,32 @@ import java.util.Collections;
 import java.util.Comparator;
 import java.util.HashMap;
 import java.util.HashSet;
+import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
+import java.util.concurrent.CancellationException;
+import java.util.concurrent.Executor;
+import java.util.concurrent.Semaphore;
+import java.util.function.BooleanSupplier;
 import java.util.function.Supplier;
+import java.util.stream.Stream;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
 /**
- * One execution of a process manager's method, in one thread. It cannot tell a replay from the first time.
+ * One execution of a process manager's method. It cannot tell a replay from the first time.
  *
  * <p>The method takes an outcome only while it blocks, one at a time and in the port's order. Its course
- * therefore depends on that order alone, and not on when the outcomes arrive.
+ * therefore depends on that order alone, and not on when the outcomes arrive. The same holds with branches:
+ * one thread runs at a time, and all branches that can go on do so, oldest first, before the next outcome.
  */
 public final class Execution implements Runnable {
+    static final Executor THREADS = Threads.lightweight();
     private static final Logger LOG = LoggerFactory.getLogger(Execution.class);
     private static final int RESULT_BYTES_MAX = 128 << 10;
+    private static final int BRANCHES_MAX = 1000;
+    private static final Outcome BRANCH_ENDED = new Outcome(new Message(Buffer.EMPTY));
     private static final int FAILED = 1;
     private static final int CANCELLED = 2;
 
@@ -68,12 +79,22 @@ public final class Execution implements Runnable {
     private final List<Buffer> unsent = new ArrayList<>();
     private final Set<String> steps = new HashSet<>();
     private final Map<String, Boolean> patches = new HashMap<>();
-    private final Map<String, Long> takenEvents = new HashMap<>();
+    private final Map<String, Operation<?>> lastWaits = new HashMap<>();
+    private final List<Operation<?>> branches = new ArrayList<>();
+    private final Map<Operation<?>, Branch> unfinished = new LinkedHashMap<>();
+
+    /** The branch whose turn it is, or null for the method itself. */
+    private Branch current;
+
     private Thread thread;
+    private int endings;
     private long nowMs;
     private int seen;
     private Outcome cancellation;
-    private boolean hasHeardCancellation;
+
+    /** How often the cancellation was thrown, less the branches that it has ended. */
+    private int cancellationsHeard;
+
     private boolean isDropped;
     private volatile Throwable defect;
     private volatile boolean isBusy = true;
@@ -104,6 +125,8 @@ public final class Execution implements Runnable {
                 port.halt(defect != null ? defect : e);
             }
         } finally {
+            isDropped = true;
+            List.copyOf(unfinished.values()).forEach(this::resume);
             thread = null;
         }
     }
@@ -138,23 +161,19 @@ public final class Execution implements Runnable {
 
     private void awaitOwed() {
         checkUsable();
-        for (Operation<?> operation : operations) {
-            while (operation.isOwed()) {
-                takeOutcome();
-            }
-        }
+        blockUntil(() -> unfinished.isEmpty() && operations.stream().noneMatch(Operation::isOwed));
     }
 
     /** Keeps a forgotten get() from hiding a failure, or from skipping a sleep or wait. */
     private void reviewUnobserved() {
-        for (Operation<?> operation : operations) {
+        for (Operation<?> operation : Stream.concat(operations.stream(), branches.stream()).toList()) {
             if (operation.isObserved || operation.kind == Operation.Kind.PATCH) {
                 continue;
             }
             if (operation.hasRaced) {
                 warnIfFailed(operation);
-            } else if (operation.kind == Operation.Kind.COMMAND || operation.kind == Operation.Kind.STEP) {
-                if (!hasHeardCancellation) {
+            } else if (operation.isWork()) {
+                if (cancellationsHeard == 0) {
                     await(operation);
                 }
             } else {
@@ -167,8 +186,7 @@ public final class Execution implements Runnable {
     }
 
     private void warnIfFailed(Operation<?> loser) {
-        boolean isWork = loser.kind == Operation.Kind.COMMAND || loser.kind == Operation.Kind.STEP;
-        if (isWork && loser.outcome != null && loser.outcome.kind() != Outcome.Kind.CANCELLED) {
+        if (loser.isWork() && loser.outcome != null && loser.outcome.kind() != Outcome.Kind.CANCELLED) {
             try {
                 loser.decoder.apply(loser.outcome);
             } catch (RuntimeException e) {
@@ -182,15 +200,12 @@ public final class Execution implements Runnable {
         checkUsable();
         try {
             Operation<T> operation = make.get();
-            operation.execution = this;
+            adopt(operation);
             Arguments.check(
                     operation.kind != Operation.Kind.STEP || steps.add(operation.name),
                     "%s is used twice in one run; in a loop, put the item into the name",
                     operation);
-            boolean isInterruptible = operation.kind != Operation.Kind.COMMAND
-                    && operation.kind != Operation.Kind.PATCH
-                    && (operation.flags & Operation.SHIELDED) == 0;
-            if (cancellation != null && !hasHeardCancellation && isInterruptible) {
+            if (cancellation != null && cancellationsHeard == 0 && operation.isInterruptible()) {
                 // So far the cancellation has reached only the losers of races.
                 operation.outcome = cancellation;
                 return operation;
@@ -207,19 +222,106 @@ public final class Execution implements Runnable {
         }
     }
 
+    private void adopt(Operation<?> operation) {
+        operation.execution = this;
+        if (current != null) {
+            current.started.add(operation);
+        }
+    }
+
+    /** Starts a branch, and runs it until it first blocks. */
+    public <T> Pending<T> branch(Supplier<T> body) {
+        checkUsable();
+        if (unfinished.size() >= BRANCHES_MAX) {
+            throw halting(new IllegalStateException("a run may have " + BRANCHES_MAX + " branches at once"));
+        }
+        Branch branch = new Branch();
+        Operation<T> handle = new Operation<>(
+                Operation.Kind.BRANCH, "#" + (branches.size() + 1), outcome -> Reflection.cast(branch.get()));
+        THREADS.execute(() -> runBranch(branch, handle, body));
+        adopt(handle);
+        branches.add(handle);
+        unfinished.put(handle, branch);
+        resume(branch);
+        checkUsable();
+        return handle;
+    }
+
+    private void runBranch(Branch branch, Operation<?> handle, Supplier<?> body) {
+        awaitTurn(branch.resumed, branch);
+        try {
+            branch.result = body.get();
+        } catch (Refused | RunException e) {
+            branch.failure = e;
+            if (branch.isCancelled) {
+                LOG.warn("{}: the cancelled {} ends with {}", process.consumer().name(), handle, e.toString());
+            }
+        } catch (CancellationException e) {
+            branch.failure = branch.isCancelled ? e : halting(e);
+        } catch (Throwable e) {
+            halting(e);
+        }
+        handle.outcome = BRANCH_ENDED;
+        if (branch.failure instanceof RunException.Cancelled && cancellationsHeard > 0) {
+            cancellationsHeard--;
+            handle.outcome = cancellation;
+        }
+        handle.rank = ++endings;
+        unfinished.remove(handle);
+        branch.suspended.release();
+    }
+
+    private void resume(Branch branch) {
+        Branch self = current;
+        branch.resumed.release();
+        awaitTurn(branch.suspended, self);
+    }
+
+    private void awaitTurn(Semaphore turn, Branch self) {
+        turn.acquireUninterruptibly();
+        current = self;
+        thread = Thread.currentThread();
+    }
+
+    /** Suspends a branch. The method's own thread instead runs the branches and takes the outcomes. */
+    private void blockUntil(BooleanSupplier condition) {
+        Branch self = current;
+        while (!condition.getAsBoolean()) {
+            if (self == null) {
+                unfinished.values().stream()
+                        .filter(branch -> branch.isCancelDue() || branch.canGoOn.getAsBoolean())
+                        .findFirst()
+                        .ifPresentOrElse(this::resume, this::takeOutcome);
+            } else {
+                self.canGoOn = condition;
+                self.suspended.release();
+                awaitTurn(self.resumed, self);
+            }
+            checkUsable();
+            if (self != null && self.isCancelDue()) {
+                self.hasHeardCancel = true;
+                self.started.forEach(one -> one.hasRaced = true);
+                self.started.stream().filter(Operation::isInterruptible).forEach(this::cancel);
+                throw new CancellationException("the branch was cancelled");
+            }
+        }
+    }
+
     <T> T await(Operation<T> operation) {
         checkAwaitable(operation);
+        blockUntil(() -> !operation.isPending());
+        checkAwaitable(operation);
         operation.isObserved = true;
-        while (operation.outcome == null) {
-            takeOutcome();
+        if (operation.subject != null && operation.outcome.kind() == Outcome.Kind.OK) {
+            lastWaits.merge(operation.subject, operation, (last, next) -> last.rank > next.rank ? last : next);
         }
         if (operation.outcome.kind() == Outcome.Kind.CANCELLED) {
-            hasHeardCancellation = true;
+            cancellationsHeard++;
             throw new RunException.Cancelled("the run was cancelled at the " + operation);
         }
         try {
             return operation.decoder.apply(operation.outcome);
-        } catch (Refused | RunException e) {
+        } catch (Refused | RunException | CancellationException e) {
             throw e;
         } catch (RuntimeException e) {
             throw halting(e);
@@ -233,9 +335,8 @@ public final class Execution implements Runnable {
         }
         racers.forEach(this::checkAwaitable);
         racers.forEach(one -> one.hasRaced = true);
-        while (racers.stream().allMatch(one -> one.outcome == null)) {
-            takeOutcome();
-        }
+        blockUntil(() -> racers.stream().anyMatch(one -> one.outcome != null)
+                || racers.stream().allMatch(one -> one.isGivenUp));
         Operation<?> winner = Collections.min(
                 racers, Comparator.comparingInt(one -> one.outcome == null ? Integer.MAX_VALUE : one.rank));
         await(winner);
@@ -256,7 +357,9 @@ public final class Execution implements Runnable {
             throw halting(new IllegalStateException("the " + operation + " cannot be cancelled; compensate for it"));
         }
         operation.isObserved = true;
-        if (operation.outcome == null && !operation.isGivenUp) {
+        if (unfinished.containsKey(operation)) {
+            unfinished.get(operation).isCancelled = true;
+        } else if (operation.isPending()) {
             operation.isGivenUp = true;
             unsent.add(message(Operation.Kind.CANCEL).number(3, operation.index));
         }
@@ -274,6 +377,9 @@ public final class Execution implements Runnable {
     }
 
     private void takeOutcome() {
+        if (!unfinished.isEmpty() && operations.stream().noneMatch(Operation::isPending)) {
+            throw halting(new IllegalStateException("deadlock: the run's branches wait for each other"));
+        }
         Outcome outcome = port.poll();
         if (outcome == null) {
             unsent.add(message(Operation.Kind.IDLE).number(9, Operation.STRICT));
@@ -299,21 +405,21 @@ public final class Execution implements Runnable {
         }
         if (outcome.kind() != Outcome.Kind.ABANDONED && !operation.isGivenUp) {
             operation.outcome = outcome;
-            operation.rank = seen;
+            operation.rank = ++endings;
         }
     }
 
     private void checkUsable() {
         if (Thread.currentThread() != thread) {
             throw halting(new IllegalStateException(
-                    "a Saga works only in its own method's thread, and not in a step or a parallel stream"));
+                    "a Saga works only in its own method and branches, and not in a step or a parallel stream"));
         }
         if (isDropped || defect != null) {
             throw new Dropped();
         }
     }
 
-    private RuntimeException halting(RuntimeException error) {
+    private <E extends Throwable> E halting(E error) {
         if (defect == null) {
             defect = error;
         }
@@ -328,9 +434,10 @@ public final class Execution implements Runnable {
         return Instant.ofEpochMilli(nowMs);
     }
 
-    /** Returns, for each kind of wait, the sequence number of the last event that the method has got. */
-    public Map<String, Long> takenEvents() {
-        return takenEvents;
+    /** Returns the sequence number of the last event that the method has got from such a wait, or null. */
+    public Long lastTaken(String subject) {
+        Operation<?> wait = lastWaits.get(subject);
+        return wait == null ? null : EventDecoder.header(wait.outcome.event()).seq();
     }
 
     public Operation<?> operation(int index) {

@@ -7,7 +7,7 @@ import java.util.Locale;
 import java.util.Objects;
 import java.util.function.Function;
 
-/** A command, step, sleep, wait or patch of one execution. It belongs to that execution's thread. */
+/** A command, step, sleep, wait, patch or branch of one execution. It belongs to the thread whose turn it is. */
 public final class Operation<T> implements Pending<T> {
     public static final int JSON = 1;
     public static final int STRICT = 4;
@@ -26,8 +26,13 @@ public final class Operation<T> implements Pending<T> {
         ATTEMPTED,
         IDLE,
         END,
-        HALT
+        HALT,
+        /** Is never sent, since the node sees only a branch's operations. */
+        BRANCH
     }
+
+    /** Names the entity and the events of a wait. */
+    public String subject;
 
     final Kind kind;
     final String name;
@@ -91,9 +96,21 @@ public final class Operation<T> implements Pending<T> {
         }
     }
 
+    boolean isPending() {
+        return outcome == null && !isGivenUp && kind != Kind.PATCH;
+    }
+
+    boolean isWork() {
+        return kind == Kind.COMMAND || kind == Kind.STEP || kind == Kind.BRANCH;
+    }
+
+    boolean isInterruptible() {
+        return kind != Kind.COMMAND && kind != Kind.PATCH && (flags & SHIELDED) == 0;
+    }
+
     /** Tells whether the run cannot end before this operation has. */
     boolean isOwed() {
-        return outcome == null && !isGivenUp && (kind == Kind.COMMAND || kind == Kind.STEP);
+        return isPending() && isWork();
     }
 
     @Override

@@ -29,6 +29,11 @@ public record Outcome(Message fields) {
         return fields.bytes(4);
     }
 
+    /** Returns the StoredEvent that a wait has found. */
+    public Message event() {
+        return fields.message(4).message(1);
+    }
+
     public String error() {
         return fields.text(6);
     }

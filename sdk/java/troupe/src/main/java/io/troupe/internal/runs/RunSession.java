@@ -16,7 +16,6 @@ import java.util.Optional;
 import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
-import java.util.concurrent.Executor;
 import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.atomic.AtomicLong;
@@ -30,7 +29,6 @@ import org.slf4j.LoggerFactory;
 final class RunSession {
     private static final Logger LOG = LoggerFactory.getLogger(RunSession.class);
     private static final Failures FAILURES = new Failures(LOG);
-    private static final Executor RUNS = Threads.lightweight();
     private static final int SEND_BYTES = 300 << 10;
     private static final int START = 0;
     private static final int OUTCOME = 1;
@@ -181,7 +179,7 @@ final class RunSession {
             }
             Optional.ofNullable(byTrigger.put(trigger, this)).ifPresent(Run::drop);
             runs.put(number, this);
-            RUNS.execute(() -> {
+            Execution.THREADS.execute(() -> {
                 if (!isDropped) {
                     execution.run();
                     drop();

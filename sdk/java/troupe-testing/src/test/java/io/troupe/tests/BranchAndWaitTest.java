@@ -1,0 +1,165 @@
+package io.troupe.tests;
+
+import static io.troupe.tests.Support.fails;
+import static io.troupe.tests.Support.until;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+
+import io.troupe.Follows;
+import io.troupe.On;
+import io.troupe.Pending;
+import io.troupe.ProcessManager;
+import io.troupe.Refused;
+import io.troupe.RunException;
+import io.troupe.RunHandle;
+import io.troupe.Saga;
+import io.troupe.Stored;
+import io.troupe.WaitOptions;
+import io.troupe.testing.SagaFixture;
+import io.troupe.testing.TroupeExtension;
+import io.troupe.tests.Purse.Asked;
+import io.troupe.tests.Purse.Noted;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Map;
+import java.util.concurrent.CancellationException;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.atomic.AtomicInteger;
+import java.util.function.Function;
+import java.util.stream.IntStream;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.extension.RegisterExtension;
+
+class BranchAndWaitTest {
+    private static final Duration DAY = Duration.ofDays(1);
+    private final Courses courses = new Courses(new ConcurrentHashMap<>());
+    private final SagaFixture kit = new SagaFixture(courses);
+
+    @RegisterExtension
+    final TroupeExtension bed = new TroupeExtension(Purse.class, courses);
+
+    @ProcessManager(value = "courses", keep = "P30D")
+    @Follows(Purse.class)
+    record Courses(Map<String, Function<Saga, String>> byId) {
+        @On
+        String asked(Stored<Asked> event, Saga saga) {
+            return byId.get(event.id()).apply(saga);
+        }
+    }
+
+    private RunHandle start(String id, Function<Saga, String> course) {
+        courses.byId.put(id, course);
+        return bed.client().runOf(Courses.class, bed.client().send(id, PurseCommands.ask("go")));
+    }
+
+    private SagaFixture play() {
+        return kit.when(Purse.class, "a", new Asked("go"));
+    }
+
+    @Test
+    void aWaitStartsAfterAnyEventAndNeedsNoClass() {
+        RunHandle run = start("a", saga -> {
+            var own = saga.startWait(Purse.class, "a", Asked.class, new WaitOptions().after(0).timeout(DAY));
+            String texts = own.get().data().what();
+            for (var options : List.of(new WaitOptions().after(2), new WaitOptions().after(0), new WaitOptions())) {
+                texts += saga.startWait("purse", "b", List.of("Noted", "Named"), options)
+                        .get().data().get("text").asText();
+            }
+            return texts;
+        });
+        for (String text : List.of("1", "2", "3")) {
+            bed.client().send("b", PurseCommands.note(text));
+            kit.event(DAY, "purse", "b", "Noted", Map.of("text", text));
+        }
+        bed.node().advance(DAY);
+        assertEquals("go312", run.result(String.class));
+        play().thenResult("go312");
+    }
+
+    @Test
+    void branchesInterleaveTheSameWayInAReplay() {
+        AtomicInteger alive = new AtomicInteger();
+        RunHandle run = start("a", saga -> {
+            List<Integer> order = new ArrayList<>();
+            var branches = IntStream.range(0, 8).mapToObj(i -> saga.startBranch(() -> {
+                alive.incrementAndGet();
+                try {
+                    order.add(saga.step("step " + i, Integer.class, step -> i));
+                    saga.send("p" + i, PurseCommands.note(order.toString()));
+                    saga.sleep("rest " + i, DAY.multipliedBy(8 - i));
+                    return order.add(i);
+                } finally {
+                    alive.decrementAndGet();
+                }
+            })).toList();
+            branches.forEach(Pending::get);
+            return order.subList(8, 16) + " " + branches.indexOf(saga.race(branches.get(0), branches.get(5)));
+        });
+        bed.node().awaitIdle();
+        until("the branches' threads end when the run leaves the worker", () -> alive.get() == 0);
+        bed.node().advance(DAY.multipliedBy(9));
+        assertEquals("[7, 6, 5, 4, 3, 2, 1, 0] 5", run.result(String.class));
+        play().thenResult("[7, 6, 5, 4, 3, 2, 1, 0] 5");
+    }
+
+    private static Object listen(Saga saga) {
+        try {
+            return saga.waitFor(Purse.class, "silent", Noted.class);
+        } finally {
+            saga.step("undo", step -> {});
+            saga.send("a", PurseCommands.note("undone"));
+        }
+    }
+
+    @Test
+    void aCancelledBranchCancelsItsOwnAndCompensates() {
+        RunHandle run = start("a", saga -> {
+            var loser = saga.startBranch(() -> saga.startBranch(() -> listen(saga)).get());
+            saga.race(loser, saga.startSleep("deadline", DAY));
+            loser.cancel();
+            assertThrows(CancellationException.class, loser::get);
+            saga.sleep("rest", DAY);
+            return "late";
+        });
+        bed.node().advance(DAY.multipliedBy(3));
+        assertEquals("late", run.result(String.class));
+        assertEquals(List.of("undone"), bed.client().state(Purse.class, "a").notes);
+        play().thenSent(PurseCommands.note("undone").to("a")).thenResult("late");
+    }
+
+    @Test
+    void aForgottenBranchDoesNotSwallowTheRunsCancellation() {
+        RunHandle run = start("a", saga -> {
+            saga.startBranch(() -> listen(saga));
+            return "done";
+        });
+        run.awaitIdle();
+        run.cancel();
+        assertThrows(RunException.Cancelled.class, run::await);
+        kit.cancelled(DAY);
+        play().thenSent(PurseCommands.note("undone").to("a")).thenFailed("cancelled");
+    }
+
+    @Test
+    void aBranchsRefusalFailsTheRunAndItsDefectHaltsIt() {
+        fails("too little", start("a", saga -> {
+            saga.startBranch(() -> saga.send("a", PurseCommands.add(-1)));
+            return "done";
+        })::await);
+        kit.responding(PurseCommands.add(-1).to("a"), new Refused("too little"));
+        play().thenFailed("too little");
+        halts("NumberFormat", saga -> saga.startBranch(() -> Integer.parseInt("x")).toString());
+        halts("deadlock", saga -> {
+            List<Pending<String>> self = new ArrayList<>();
+            self.add(saga.startBranch(() -> saga.step("first", String.class, step -> "") + self.get(0).get()));
+            return "done";
+        });
+    }
+
+    private void halts(String error, Function<Saga, String> course) {
+        RunHandle run = start(error, course);
+        until(error, () -> run.status().state().equals("halted") && run.status().reason().contains(error));
+        fails(error, () -> new SagaFixture(courses).when(Purse.class, error, new Asked("go")));
+    }
+}

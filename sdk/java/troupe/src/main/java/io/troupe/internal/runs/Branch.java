@@ -1,0 +1,29 @@
+package io.troupe.internal.runs;
+
+import java.util.ArrayList;
+import java.util.List;
+import java.util.concurrent.Semaphore;
+import java.util.function.BooleanSupplier;
+
+/** A coroutine of an execution. Its thread runs only while the thread that has resumed it is blocked. */
+final class Branch {
+    final List<Operation<?>> started = new ArrayList<>();
+    final Semaphore resumed = new Semaphore(0);
+    final Semaphore suspended = new Semaphore(0);
+    BooleanSupplier canGoOn;
+    Object result;
+    RuntimeException failure;
+    boolean isCancelled;
+    boolean hasHeardCancel;
+
+    boolean isCancelDue() {
+        return isCancelled && !hasHeardCancel;
+    }
+
+    Object get() {
+        if (failure != null) {
+            throw failure;
+        }
+        return result;
+    }
+}
