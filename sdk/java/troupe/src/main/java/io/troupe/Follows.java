@@ -21,4 +21,7 @@ public @interface Follows {
 
     /** Returns where a new consumer starts: "beginning", "now", or a time such as "2030-01-31T12:00:00Z". */
     String start() default "";
+
+    /** Returns how long a projection or subscription waits for a cause that does not exist, instead of "PT5S". */
+    String causeWait() default "";
 }

@@ -42,6 +42,11 @@ public final class JdbcProjection {
         }
     }
 
+    /** Asks a worker with this definition to rebuild, from any process. {@link #await} then waits for the swap. */
+    public void rebuild() {
+        Progress.askForRebuild(model);
+    }
+
     ProjectionModel model() {
         return model;
     }

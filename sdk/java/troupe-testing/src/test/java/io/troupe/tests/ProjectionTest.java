@@ -51,7 +51,7 @@ class ProjectionTest {
     @Follows(Purse.class)
     static class Sums {
         volatile long poison = 13;
-        int factor = 1;
+        volatile int factor = 1;
 
         @On
         void added(Stored<Added> event, Sql db) throws SQLException {
@@ -126,6 +126,7 @@ class ProjectionTest {
                 second.await(last, PATIENCE);
                 second.await(add("a", 3), PATIENCE);
                 assertEquals("[[10], [20], [30]]", rows());
+                fails("the database has version 2", first::rebuild);
                 assertFalse(old.onExit().isDone() || next.onExit().isDone());
             }
         }
@@ -174,6 +175,28 @@ class ProjectionTest {
             Support.until("it stops there", () -> troupe(bed.node().url(), "projection", "status", "sums")
                     .contains("purse/a event 2"));
             assertTrue(worker.isReady());
+        }
+    }
+
+    @Projection(value = "sums", tables = "others")
+    @Follows(Purse.class)
+    static class Namesake extends Sums {}
+
+    @ParameterizedTest
+    @ValueSource(strings = {"sqlite", "postgresql"})
+    void aProgramAsksForARebuild(String dialect) {
+        open(dialect);
+        Sums sums = new Sums();
+        var asker = new JdbcProjection(new Sums(), url);
+        Position last = add("a", 1);
+        asker.rebuild();
+        try (Worker worker = serve(new JdbcProjection(sums, url))) {
+            asker.await(last, PATIENCE);
+            sums.factor = 7;
+            asker.rebuild();
+            asker.await(last, PATIENCE);
+            assertEquals("[[7]]", rows());
+            fails("belongs to another", new JdbcProjection(new Namesake(), url)::rebuild);
         }
     }
 }

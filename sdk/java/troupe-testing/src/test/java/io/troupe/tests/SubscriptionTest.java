@@ -11,6 +11,8 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import io.troupe.Deleted;
 import io.troupe.Follows;
 import io.troupe.On;
+import io.troupe.Position;
+import io.troupe.SendOptions;
 import io.troupe.Stored;
 import io.troupe.Subscription;
 import io.troupe.Worker;
@@ -104,6 +106,30 @@ class SubscriptionTest {
             worker.close();
             stubborn.thread.join();
             assertEquals(1, stubborn.calls.get());
+        }
+    }
+
+    @Subscription("hasty")
+    @Follows(value = Purse.class, causeWait = "PT0S")
+    static class Hasty extends Latest {}
+
+    @Subscription("patient")
+    @Follows(value = Purse.class, causeWait = "P100D")
+    static class Patient extends Latest {}
+
+    @Test
+    void eachConsumerHasItsOwnWaitForAMissingCause() {
+        Latest hasty = new Hasty();
+        Latest patient = new Patient();
+        try (TestNode node = TestNode.startWith(List.of("--shards", "2"), Purse.class, hasty, patient)) {
+            int shard = node.client().send("a", PurseCommands.note("0")).position().shard();
+            until("the first event arrives", () -> patient.count.get() > 0);
+            var options = new SendOptions().dependsOn(new Position(1 - shard, 99_999));
+            for (String text : List.of("1", "2")) {
+                node.client().send("a", PurseCommands.note(text), options);
+                until("it gives up the cause", () -> text.equals(hasty.notes.get("a")));
+            }
+            assertEquals("0", patient.notes.get("a"));
         }
     }
 }

@@ -4,6 +4,7 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 
 import com.fasterxml.jackson.databind.node.ObjectNode;
 import io.troupe.internal.json.Json;
+import java.time.DateTimeException;
 import java.time.Duration;
 import java.time.Instant;
 import java.util.Map;
@@ -48,6 +49,17 @@ public final class Arguments {
     public static long positiveMs(String what, Duration span) {
         check(!span.isNegative() && !span.isZero(), "%s: expected a positive duration, found %s", what, span);
         return delayMs(span);
+    }
+
+    /** Parses an annotation's duration, which must not be negative. */
+    public static Duration duration(String what, String text) {
+        try {
+            Duration span = Duration.parse(text);
+            check(!span.isNegative(), "%s: expected a duration of 0 or more, found %s", what, text);
+            return span;
+        } catch (DateTimeException e) {
+            throw new IllegalArgumentException(what + ": expected a duration such as PT5S or P30D, found " + text, e);
+        }
     }
 
     /** Rounds a delay up, so that nothing fires early. A deadline that has passed gives 1. */

@@ -29,11 +29,13 @@ import java.util.Set;
 /** What a process manager, projection or subscription follows, and which method handles each event. */
 public final class ConsumerModel {
     private static final long INSTANCE = new SecureRandom().nextLong() >>> 16;
+    private static final long CAUSE_WAIT_MAX_MS = 86_400_000;
 
     private final Object target;
     private final Class<?> type;
     private final String name;
     private final long version;
+    private final long causeWaitMs;
     private final Follows follows;
     private final EventDecoder decoder;
     private final Map<Class<?>, Method> handlers = new HashMap<>();
@@ -47,6 +49,9 @@ public final class ConsumerModel {
         this.version = Arguments.atLeast("version", version, 1);
         type = classOf(target);
         follows = type.getAnnotation(Follows.class);
+        String causeWait = follows.causeWait();
+        causeWaitMs = causeWait.isEmpty() ? 0 : Arguments.delayMs(Arguments.duration(name + ": causeWait", causeWait));
+        Arguments.check(tool != Saga.class || causeWaitMs == 0, "%s: a process manager has no causeWait", name);
         decoder = new EventDecoder(List.of(follows.value()), List.of(follows.types()));
         Arguments.check(!decoder.types().isEmpty(), "%s: @Follows names no aggregate", name);
         Reflection.methods(type, On.class).forEach(method -> add(method, tool));
@@ -156,6 +161,7 @@ public final class ConsumerModel {
                 .text(5, type.getSimpleName())
                 .text(6, CodeDigest.ofConsumer(type, name));
         join.text(11, Environment.releaseLabel()).flag(22, true).number(32, INSTANCE);
+        join.number(17, Math.min(causeWaitMs, CAUSE_WAIT_MAX_MS));
         if (type.isAnnotationPresent(ProcessManager.class)) {
             join.fixed64(31, CodeDigest.likeness(Set.copyOf(handlers.values())));
         }

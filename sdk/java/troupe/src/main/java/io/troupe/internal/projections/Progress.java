@@ -5,10 +5,13 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import com.fasterxml.jackson.databind.JsonNode;
 import io.troupe.Code;
 import io.troupe.Position;
+import io.troupe.Projection;
 import io.troupe.TroupeException;
+import io.troupe.internal.Arguments;
 import io.troupe.internal.json.Json;
+import java.util.List;
 
-/** Reads feed positions, and how far a projection's tables have come. */
+/** Reads feed positions, and how far a projection's tables have come, and asks for rebuilds. It needs no node. */
 public final class Progress {
     private Progress() {}
 
@@ -32,10 +35,7 @@ public final class Progress {
     }
 
     private static boolean hasReached(Database db, ProjectionModel model, Position position) {
-        String exists = db.isSqlite()
-                ? "SELECT 1 FROM sqlite_master WHERE name = ?"
-                : "SELECT 1 FROM pg_tables WHERE schemaname = current_schema() AND tablename = ?";
-        if (db.query(exists, "troupe_projections").isEmpty()) {
+        if (!exists(db, "troupe_projections")) {
             return false;
         }
         // The position is read last, because a rebuild may lower it in between.
@@ -56,6 +56,63 @@ public final class Progress {
         return !awaitsRebuild
                 && state.at("/live/version").asInt() >= version
                 && offset(stored.split("\\."), position.shard()) >= position.offset();
+    }
+
+    /** Leaves a row that a worker with this definition acts on, even if that is the first to use the database. */
+    public static void askForRebuild(ProjectionModel model) {
+        Projection options = model.options();
+        String name = model.name();
+        Arguments.check(
+                options.reset().length + options.tables().length > 0,
+                "projection %s: a rebuild needs `reset`, which undoes `setup`, or the `tables` that migrations made",
+                name);
+        JsonNode claim = Json.parse(Json.bytes(model.describe().get("claim")));
+        try (Database db = new Database(model.connect())) {
+            if (!exists(db, "troupe_projections")) {
+                db.transaction(() -> createBookkeeping(db));
+            }
+            JsonNode state = state(db, name);
+            JsonNode newest = state.path(state.hasNonNull("next") ? "next" : "live");
+            int version = newest.path("version").asInt();
+            Arguments.check(
+                    version <= options.version(),
+                    "projection %s: the database has version %d, and this program has %d; see troupe projection status",
+                    name, version, options.version());
+            Arguments.check(
+                    version < options.version() || !newest.has("types") || isSame(claim, newest),
+                    "projection %s: in this database the name belongs to another one, of %s",
+                    name, newest.path("source").asText());
+            db.update(
+                    "INSERT INTO troupe_projections VALUES (?, ?)"
+                            + " ON CONFLICT (name) DO UPDATE SET state = excluded.state",
+                    "rebuild:" + name, claim.toString());
+        }
+    }
+
+    private static boolean isSame(JsonNode mine, JsonNode other) {
+        boolean isRelated = (mine.get("tables").isEmpty() || other.path("tables").isEmpty())
+                && List.of("", mine.get("source").asText()).contains(other.path("source").asText());
+        for (JsonNode table : mine.get("tables")) {
+            isRelated |= other.path("tables").toString().contains(table.toString());
+        }
+        return isRelated && mine.get("types").equals(other.get("types")) && mine.get("tag").equals(other.get("tag"));
+    }
+
+    private static int createBookkeeping(Database db) {
+        if (!db.isSqlite()) {
+            // Workers create the tables under the same lock.
+            String key = ProjectionModel.hash(db.column("SELECT current_schema()").get(0) + "/");
+            db.execute("SELECT pg_advisory_xact_lock(" + Long.parseLong(key, 16) + ")");
+        }
+        db.update("CREATE TABLE IF NOT EXISTS troupe_positions (name TEXT PRIMARY KEY, position TEXT NOT NULL)");
+        return db.update("CREATE TABLE IF NOT EXISTS troupe_projections (name TEXT PRIMARY KEY, state TEXT NOT NULL)");
+    }
+
+    private static boolean exists(Database db, String table) {
+        String query = db.isSqlite()
+                ? "SELECT 1 FROM sqlite_master WHERE name = ?"
+                : "SELECT 1 FROM pg_tables WHERE schemaname = current_schema() AND tablename = ?";
+        return !db.query(query, table).isEmpty();
     }
 
     private static JsonNode state(Database db, String name) {

@@ -9,8 +9,6 @@ import io.troupe.internal.model.ConsumerModel;
 import io.troupe.internal.model.EventDecoder;
 import io.troupe.internal.wire.Message;
 import java.lang.reflect.Method;
-import java.time.DateTimeException;
-import java.time.Duration;
 import java.util.HashMap;
 import java.util.Map;
 
@@ -25,14 +23,10 @@ public record ProcessModel(ConsumerModel consumer, Map<Method, Codec> results, l
                 results.put(handler, Codecs.MESSAGES.of(handler.getAnnotatedReturnType(), handler));
             }
         }
-        try {
-            long keepMs = options.keep().isEmpty() ? 0 : Arguments.positiveMs("keep", Duration.parse(options.keep()));
-            return new ProcessModel(
-                    consumer, results, keepMs, (int) Arguments.atLeast("threads", options.threads(), 1));
-        } catch (DateTimeException e) {
-            throw new IllegalArgumentException(
-                    options.value() + ": keep: expected a duration such as P30D, found " + options.keep(), e);
-        }
+        long keepMs = options.keep().isEmpty()
+                ? 0
+                : Arguments.positiveMs("keep", Arguments.duration(options.value() + ": keep", options.keep()));
+        return new ProcessModel(consumer, results, keepMs, (int) Arguments.atLeast("threads", options.threads(), 1));
     }
 
     /** Returns false also for an event that a restore has copied, since that has been handled before. */
