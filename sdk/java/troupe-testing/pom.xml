@@ -45,6 +45,12 @@
       <version>42.7.8</version>
       <scope>test</scope>
     </dependency>
+    <dependency>
+      <groupId>io.opentelemetry</groupId>
+      <artifactId>opentelemetry-sdk-testing</artifactId>
+      <version>1.57.0</version>
+      <scope>test</scope>
+    </dependency>
   </dependencies>
 
   <build>
@@ -74,6 +80,7 @@
               <stripVersion>true</stripVersion>
               <overWriteReleases>true</overWriteReleases>
               <excludeScope>provided</excludeScope>
+              <excludeGroupIds>io.opentelemetry</excludeGroupIds>
             </configuration>
           </execution>
         </executions>

@@ -26,6 +26,12 @@
       <version>2.2.21</version>
       <optional>true</optional>
     </dependency>
+    <dependency>
+      <groupId>io.opentelemetry</groupId>
+      <artifactId>opentelemetry-api</artifactId>
+      <version>1.57.0</version>
+      <optional>true</optional>
+    </dependency>
   </dependencies>
 
   <properties>

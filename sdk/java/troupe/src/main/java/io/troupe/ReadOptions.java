@@ -1,6 +1,7 @@
 package io.troupe;
 
 import io.troupe.internal.Arguments;
+import io.troupe.internal.Tracing;
 import io.troupe.internal.wire.Call;
 import java.time.Duration;
 
@@ -9,6 +10,7 @@ public final class ReadOptions {
     long timeoutMs;
     private boolean stale;
     private long after;
+    private String traceparent;
 
     /** Lets a node respond from its own replica, which may lag. */
     public ReadOptions stale() {
@@ -22,6 +24,12 @@ public final class ReadOptions {
         return this;
     }
 
+    /** Sets a W3C traceparent, like {@link SendOptions#traceparent}. */
+    public ReadOptions traceparent(String value) {
+        traceparent = value;
+        return this;
+    }
+
     /** Limits the call with all its retries. */
     public ReadOptions timeout(Duration span) {
         timeoutMs = Arguments.positiveMs("timeout", span);
@@ -29,7 +37,7 @@ public final class ReadOptions {
     }
 
     Call applyTo(Call call) {
-        call.json().fields().flag(11, stale).number(12, after);
+        call.json().fields().flag(11, stale).number(12, after).text(19, Tracing.traceparent(traceparent));
         return after > 0 ? call.apart(0) : stale ? call : call.routed();
     }
 }

@@ -1,6 +1,7 @@
 package io.troupe;
 
 import io.troupe.internal.Arguments;
+import io.troupe.internal.Tracing;
 import io.troupe.internal.wire.Buffer;
 import java.time.Duration;
 import java.util.Map;
@@ -11,7 +12,7 @@ public final class SendOptions {
     Long expected;
     long timeoutMs;
     private String dependsOn = "";
-    private String traceparent = "";
+    private String traceparent;
     private String metadata = "";
     private boolean settled;
 
@@ -43,9 +44,9 @@ public final class SendOptions {
         return this;
     }
 
-    /** Sets a W3C traceparent. An invalid one is ignored, since it often comes from a request's header. */
+    /** Replaces the current span's W3C traceparent. An invalid one, as from a request's header, means no trace. */
     public SendOptions traceparent(String value) {
-        traceparent = value != null && value.matches("[!-~]{1,512}") ? value : "";
+        traceparent = value;
         return this;
     }
 
@@ -66,7 +67,7 @@ public final class SendOptions {
                 .text(13, dependsOn)
                 .flag(15, settled)
                 .flag(17, commandId == null)
-                .text(19, traceparent)
+                .text(19, Tracing.traceparent(traceparent))
                 .text(22, metadata);
     }
 }

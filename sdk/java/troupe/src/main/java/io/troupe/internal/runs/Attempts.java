@@ -4,6 +4,8 @@ import io.troupe.Refused;
 import io.troupe.Step;
 import io.troupe.internal.Failures;
 import io.troupe.internal.Threads;
+import io.troupe.internal.Tracing;
+import io.troupe.internal.model.EventDecoder;
 import java.util.HashMap;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
@@ -72,7 +74,7 @@ final class Attempts {
             fresh.job = pools.computeIfAbsent(step.function, function -> newPool()).submit(() -> {
                 running.incrementAndGet();
                 try {
-                    end(key, fresh, step, call(step, new Step(step.name, key, number)));
+                    end(key, fresh, step, traced(step, new Step(step.name, key, number)));
                 } finally {
                     running.decrementAndGet();
                 }
@@ -83,6 +85,17 @@ final class Attempts {
         attempt.number = number;
         attempt.touchedMs = Threads.nowMs();
         return attempt.ending;
+    }
+
+    private Ending traced(Operation<?> operation, Step step) {
+        try {
+            var endSpan = Tracing.start(process, EventDecoder.header(operation.execution.event), step);
+            Ending ending = call(operation, step);
+            endSpan.accept(ending.defect != null ? ending.defect : ending.error);
+            return ending;
+        } catch (RuntimeException | LinkageError brokenTracer) {
+            return new Ending(null, null, brokenTracer);
+        }
     }
 
     private static Ending call(Operation<?> operation, Step step) {

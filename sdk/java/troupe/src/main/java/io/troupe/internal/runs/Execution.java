@@ -70,8 +70,8 @@ public final class Execution implements Runnable {
         }
     }
 
+    final Message event;
     private final ProcessModel process;
-    private final Message event;
     private final Port port;
     private final int storedOperations;
     private final List<String> storedPatches;
