@@ -20,6 +20,9 @@ import io.troupe.internal.wire.Cluster;
 import io.troupe.internal.wire.Endpoint;
 import java.io.File;
 import java.io.IOException;
+import java.net.DatagramPacket;
+import java.net.DatagramSocket;
+import java.net.InetSocketAddress;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.security.MessageDigest;
@@ -28,6 +31,7 @@ import java.util.Base64;
 import java.util.Collections;
 import java.util.HexFormat;
 import java.util.List;
+import java.util.Map;
 import java.util.concurrent.CompletableFuture;
 import java.util.regex.Pattern;
 import java.util.stream.IntStream;
@@ -120,12 +124,7 @@ class ClusterTest {
     void tlsNeedsTheRightAuthorityAndToken() throws Exception {
         String url = start("tls+tcp", "--tls", "auto");
         String pem = data(0) + "/tls/ca.pem";
-        String token = Pattern.compile("troupe_[0-9a-f]{48}")
-                .matcher(troupe("ipc://" + data(0) + "/local.sock", "token", "add", "test", "--preset", "admin"))
-                .results()
-                .findFirst()
-                .orElseThrow()
-                .group();
+        String token = addToken("test");
         byte[] der =
                 Base64.getMimeDecoder().decode(Files.readString(Path.of(pem)).replaceAll("-----.*", ""));
         String fingerprint = "sha256:"
@@ -143,6 +142,53 @@ class ClusterTest {
             fails("not trusted", () -> add(url, "", token));
         }
         fails("unencrypted", () -> new Endpoint("tcp://node.invalid:7470", token, ""));
+    }
+
+    /** Is a worker in a process of its own, which has its own environment and lacks the optional libraries. */
+    static class Child {
+        public static void main(String[] args) {
+            Worker.run(Purse.class, new Errands());
+        }
+    }
+
+    @Test
+    void aWorkerSendsHeartbeatsAndFollowsItsTokenFile() throws IOException {
+        String url = start("tls+tcp", "--tls", "auto");
+        String pem = data(0) + "/tls/ca.pem";
+        Path file = Files.writeString(directory.resolve("token"), addToken("old"));
+        String token = addToken("new");
+        String jars = System.getProperty("java.class.path").replaceAll(":[^:]*opentelemetry[^:]*", "");
+        ProcessBuilder child = new ProcessBuilder(System.getProperty("java.home") + "/bin/java",
+                "-XX:TieredStopAtLevel=1", "-cp", jars, Child.class.getName());
+        try (DatagramSocket supervisor = new DatagramSocket(new InetSocketAddress("127.0.0.1", 0));
+                Client client = Client.builder().nodes(url).ca(pem).token(token).build()) {
+            child.environment().putAll(Map.of("TROUPE_URL", url, "TROUPE_CA", pem, "TROUPE_TOKEN", "",
+                    "TROUPE_TOKEN_FILE", file.toString(), "TROUPE_HEARTBEAT", supervisor.getLocalPort() + ":key"));
+            nodes.add(child.redirectError(ProcessBuilder.Redirect.INHERIT).start());
+            supervisor.setSoTimeout((int) PATIENCE.toMillis());
+            DatagramPacket beat = new DatagramPacket(new byte[64], 64);
+            String said;
+            do {
+                supervisor.receive(beat);
+                said = new String(beat.getData(), 0, beat.getLength(), UTF_8);
+            } while (said.equals("key live") && !Thread.interrupted());
+            assertEquals("key ready", said);
+            String old = Files.readString(file);
+            Files.writeString(file, token + "\n");
+            troupe("ipc://" + data(0) + "/local.sock", "token", "revoke", "old");
+            fails(Code.UNAUTHENTICATED, () -> add(url, pem, old));
+            var sent = client.send("a", PurseCommands.ask("decline"));
+            assertEquals("declined 4", client.runOf(Errands.class, sent).result(String.class));
+        }
+    }
+
+    private String addToken(String name) {
+        return Pattern.compile("troupe_[0-9a-f]{48}")
+                .matcher(troupe("ipc://" + data(0) + "/local.sock", "token", "add", name, "--preset", "admin"))
+                .results()
+                .findFirst()
+                .orElseThrow()
+                .group();
     }
 
     private static long add(String url, String ca, String token) {

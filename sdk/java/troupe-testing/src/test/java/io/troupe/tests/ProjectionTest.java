@@ -29,6 +29,7 @@ import java.sql.SQLException;
 import java.time.Duration;
 import java.util.List;
 import java.util.Random;
+import java.util.concurrent.CountDownLatch;
 import org.junit.jupiter.api.Assumptions;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.RegisterExtension;
@@ -197,6 +198,36 @@ class ProjectionTest {
             asker.await(last, PATIENCE);
             assertEquals("[[7]]", rows());
             fails("belongs to another", new JdbcProjection(new Namesake(), url)::rebuild);
+        }
+    }
+
+    @ParameterizedTest
+    @ValueSource(strings = {"sqlite", "postgresql"})
+    void aSecondWorkerTakesOverFromOneThatLeavesInATransaction(String dialect) throws InterruptedException {
+        open(dialect);
+        CountDownLatch written = new CountDownLatch(1);
+        Sums hanging = new Sums() {
+            @Override
+            void added(Stored<Added> event, Sql db) throws SQLException {
+                super.added(event, db);
+                if (event.seq() == 2) {
+                    written.countDown();
+                    fails("Interrupted", new CountDownLatch(1)::await);
+                    throw new IllegalStateException("interrupted");
+                }
+            }
+        };
+        var projection = new JdbcProjection(new Sums(), url);
+        try (Worker first = Worker.builder(new JdbcProjection(hanging, url))
+                .nodes(bed.node().url()).grace(Duration.ofMillis(1)).start()) {
+            projection.await(add("a", 1), PATIENCE);
+            add("a", 2);
+            written.await();
+            try (Worker second = serve(projection)) {
+                first.close();
+                projection.await(add("a", 3), PATIENCE);
+                assertEquals("[[1], [2], [3]]", rows());
+            }
         }
     }
 }
