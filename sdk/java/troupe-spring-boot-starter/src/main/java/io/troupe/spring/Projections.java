@@ -47,4 +47,9 @@ public final class Projections {
         /** Returns the name of the bean. */
         String troupeBeanName();
     }
+
+    /** Asks a worker to rebuild a projection. {@link #await} then waits for the swap. */
+    public void rebuild(Class<?> projection) {
+        byBean.computeIfAbsent(beans.getBean(projection), this::bind).rebuild();
+    }
 }
