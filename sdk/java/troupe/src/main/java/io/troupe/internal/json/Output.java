@@ -43,8 +43,14 @@ final class Output {
     }
 
     void quoted(String text) {
-        buffer.put('"');
-        for (byte next : Buffer.utf8(text)) {
+        byte[] bytes = Buffer.utf8(text);
+        int plain = 0;
+        while (plain < bytes.length && (bytes[plain] & 0xff) >= ' ' && bytes[plain] != '"' && bytes[plain] != '\\') {
+            plain++;
+        }
+        buffer.put('"').put(bytes, plain);
+        for (int i = plain; i < bytes.length; i++) {
+            byte next = bytes[i];
             if (next == '"' || next == '\\') {
                 buffer.put('\\').put(next);
             } else if (next < 0 || next >= ' ') {

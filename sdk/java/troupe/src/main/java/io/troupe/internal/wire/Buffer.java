@@ -46,7 +46,7 @@ public final class Buffer {
         return put(other.data, other.size);
     }
 
-    private Buffer put(byte[] bytes, int length) {
+    public Buffer put(byte[] bytes, int length) {
         reserve(length);
         System.arraycopy(bytes, 0, data, size, length);
         size += length;

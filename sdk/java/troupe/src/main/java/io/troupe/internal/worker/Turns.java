@@ -29,6 +29,9 @@ final class Turns {
     private long usedBytes;
     private long deadlineMs;
 
+    /** Keeps the compiler from dropping the reads that fetch states. */
+    private int prefetched;
+
     private static final class Cached {
         Entity entity;
         long weight;
@@ -46,7 +49,13 @@ final class Turns {
         }
         long beganMs = Threads.nowMs();
         deadlineMs = beganMs + timeoutMs / 16;
-        for (Message turn : batch.messages(2)) {
+        List<Message> turns = batch.messages(2);
+        // The lookups of this loop do not depend on each other, so their cache misses overlap.
+        for (Message turn : turns) {
+            Cached cached = states.get(turn.number(1));
+            prefetched += cached == null ? 0 : cached.entity.state().getClass().hashCode();
+        }
+        for (Message turn : turns) {
             int start = out.begin(1);
             turn(turn, out);
             out.end(start);
