@@ -39,6 +39,7 @@ def write_repository(version: str, machine: str, node: Path, repository: Path) -
     def write(artifact: str, suffix: str, content: bytes) -> None:
         path = repository / "io/troupe" / artifact / version / f"{artifact}-{version}{suffix}"
         path.parent.mkdir(parents=True, exist_ok=True)
+        path.unlink(missing_ok=True)  # A running JVM keeps reading the old file.
         path.write_bytes(content)
         Path(f"{path}.sha1").write_text(hashlib.sha1(content).hexdigest())
 

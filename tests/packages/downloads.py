@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""make test-dist: downloads.py [Archive|OciImage|Python|Node[.CASE]]...
+"""make test-dist: downloads.py [Archive|OciImage|Python|Node|Java[.CASE]]...
 
-Tests what `make dist` has left in build/dist. Needs root, Debian's mirror, PyPI and the npm registry.
+Tests what `make dist` has left in build/dist. Needs root, Debian's mirror, PyPI, Maven Central and the npm registry.
 """
 import functools
 import json
@@ -18,7 +18,7 @@ import containers
 from archive import ARCHS, Archive, download  # noqa: F401
 from check import interrupted
 from image import Image
-from quickstart import Node, Python  # noqa: F401
+from quickstart import Java, Node, Python  # noqa: F401
 from tree import KEPT, Tree, run
 
 

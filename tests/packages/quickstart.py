@@ -1,4 +1,4 @@
-"""The wheel and the npm tarball as a newcomer installs them: in bare trees with only Python, or only Node.js."""
+"""The first steps of the manual with the downloads, in bare trees with only Python, Node.js or a JDK."""
 import os
 import re
 import shutil
@@ -18,21 +18,15 @@ CLONE = ["%s/%s:/root/troupe/%s:ro" % (ROOT, path, path) for path in ("build/dis
 ENV = {"HOME": "/root", "PIP_CERT": CA_FILE, "NODE_EXTRA_CA_CERTS": CA_FILE}
 
 
-def readme_lines(word: str) -> list[str]:
-    """The lines of that code block of the README which has `troupe init` and the word."""
-    with open(os.path.join(ROOT, "README.md")) as file:
+def readme_lines(word: str, page: str = "README.md") -> list[str]:
+    """The lines of that code block of the page which has `troupe init` and the word."""
+    with open(os.path.join(ROOT, page)) as file:
         blocks = re.findall(r"(?ms)^```\w+\n(.*?)^```", file.read())
     block, = [block for block in blocks if "troupe init" in block and word in block]
     return list(block.splitlines())
 
 
-class Cases(unittest.TestCase):
-    language: str  # as `troupe init` names it
-    packages: str  # of Debian
-    troupe: str  # the installed launcher
-    install_from_git: str
-    import_sdk: str
-
+class Terminal(unittest.TestCase):
     def setUp(self) -> None:
         self.folder = tempfile.mkdtemp(dir=KEPT, prefix="run-")
         self.addCleanup(shutil.rmtree, self.folder)
@@ -58,6 +52,14 @@ class Cases(unittest.TestCase):
         self.addCleanup(run, "ip", "netns", "delete", name)
         run("ip", "-n", name, "link", "set", "lo", "up")
         return name
+
+
+class Cases(Terminal):
+    language: str  # as `troupe init` names it
+    packages: str  # of Debian
+    troupe: str  # the installed launcher
+    install_from_git: str
+    import_sdk: str
 
     def follow_readme(self, suite: str) -> None:
         tree = Tree.bare(suite).after(APT + self.packages)
@@ -121,3 +123,17 @@ class Node(Cases):
     language, packages, troupe = "typescript", "nodejs npm", "node_modules/.bin/troupe"
     install_from_git = "npm init -y && npm install git+file://%s"
     import_sdk = "node --input-type=module -e 'import \"troupe\"'"
+
+
+class Java(Terminal):
+    def test_the_manual_on_debian_12(self) -> None:
+        tree = Tree.bare().after(APT + "default-jdk-headless maven")
+        shutil.copy("/etc/ssl/certs/java/cacerts", self.folder + "/upper/root")
+        self.type(tree, "! command -v cc && export MAVEN_OPTS=-Djavax.net.ssl.trustStore=/root/cacerts")
+        *preparation, test, _ = readme_lines("init java", "docs/java.md")
+        start = time.monotonic()
+        for line in preparation:
+            self.type(tree, line)
+        # Without the archive's node, the test has to use the artifact's.
+        self.assertIn("Tests run: 2, Failures: 0", self.type(tree, "rm ~/troupe-*/bin/trouped && " + test))
+        print("%.0f s ... " % (time.monotonic() - start), end="", flush=True)
