@@ -7,9 +7,8 @@ public interface Pending<T> {
     T get();
 
     /**
-     * Gives up a step, sleep, wait or branch that has not ended, such as the loser of a race. A branch gives up
-     * what it has started, except commands and shielded steps, and gets one {@link
-     * java.util.concurrent.CancellationException} where it waits.
+     * Gives up a step, sleep, wait or branch that has not ended, such as the loser of a race. A branch gets
+     * {@link RunException.Cancelled} at its pending steps, sleeps and waits, or else at the next one.
      */
     void cancel();
 }

@@ -41,6 +41,12 @@ public final class Refused extends TroupeException {
                 kind);
     }
 
+    /** Creates a refusal without a kind. The cause stays in this process. */
+    public Refused(String reason, Throwable cause) {
+        this(reason);
+        initCause(cause);
+    }
+
     private Refused(String reason, String kind, String fields, byte[] reply) {
         super(Code.REFUSED, reason == null || reason.isEmpty() ? "refused" : reason);
         this.kind = kind;

@@ -9,7 +9,7 @@ public class RunException extends RuntimeException {
         super(message);
     }
 
-    /** Says that the run was cancelled. It is thrown once, so later operations work as usual. */
+    /** Says that the run or a branch was cancelled. Each gets it once, so later operations work as usual. */
     public static final class Cancelled extends RunException {
         /** Creates the exception. */
         public Cancelled(String message) {

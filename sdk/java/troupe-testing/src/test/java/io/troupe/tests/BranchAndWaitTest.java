@@ -13,6 +13,7 @@ import io.troupe.Refused;
 import io.troupe.RunException;
 import io.troupe.RunHandle;
 import io.troupe.Saga;
+import io.troupe.StepOptions;
 import io.troupe.Stored;
 import io.troupe.WaitOptions;
 import io.troupe.testing.SagaFixture;
@@ -23,7 +24,7 @@ import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
-import java.util.concurrent.CancellationException;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.function.Function;
@@ -118,7 +119,7 @@ class BranchAndWaitTest {
             var loser = saga.startBranch(() -> saga.startBranch(() -> listen(saga)).get());
             saga.race(loser, saga.startSleep("deadline", DAY));
             loser.cancel();
-            assertThrows(CancellationException.class, loser::get);
+            assertThrows(RunException.Cancelled.class, loser::get);
             saga.sleep("rest", DAY);
             return "late";
         });
@@ -161,5 +162,66 @@ class BranchAndWaitTest {
         RunHandle run = start(error, course);
         until(error, () -> run.status().state().equals("halted") && run.status().reason().contains(error));
         fails(error, () -> new SagaFixture(courses).when(Purse.class, error, new Asked("go")));
+    }
+
+    private static Object book(Saga saga, String name) {
+        saga.send("a", PurseCommands.note("booked"));
+        saga.step("shielded " + name, new StepOptions().shielded(), step -> {});
+        try {
+            return saga.waitFor(Purse.class, "silent", Noted.class);
+        } catch (RunException.Cancelled e) {
+            saga.startBranch(() -> saga.step("undo " + name, String.class, step -> "")).get();
+            saga.send("a", PurseCommands.note("undone"));
+            throw e;
+        }
+    }
+
+    @Test
+    void aCancelledBranchFirstLearnsWhatItsCommandDid() {
+        start("a", saga -> {
+            saga.startBranch(() -> book(saga, "hotel")).cancel();
+            var shared = saga.startSleep("shared", DAY);
+            saga.startBranch(shared::get).cancel();
+            return "done";
+        }).await();
+        assertEquals(List.of("booked", "undone"), bed.client().state(Purse.class, "a").notes);
+        play().thenSent(PurseCommands.note("booked").to("a"), PurseCommands.note("undone").to("a"));
+    }
+
+    @Test
+    void aFailedMethodCancelsItsBranches() {
+        fails("no room", start("a", saga -> {
+            saga.startBranch(() -> book(saga, "hotel"));
+            throw new Refused("no room", new IllegalStateException());
+        })::await);
+        assertEquals(List.of("booked", "undone"), bed.client().state(Purse.class, "a").notes);
+    }
+
+    @Test
+    void theRunsCancellationReachesEachBranchOnce() {
+        CompletableFuture<Void> entered = new CompletableFuture<>();
+        CompletableFuture<Void> heard = new CompletableFuture<>();
+        RunHandle run = start("a", saga -> {
+            var early = saga.startBranch(() -> listen(saga));
+            var deadline = saga.startSleep("deadline", DAY);
+            saga.startBranch(() -> {
+                saga.step("busy", new StepOptions().shielded(), step -> {
+                    entered.complete(null);
+                    heard.get();
+                });
+                saga.step("charge", step -> {});
+                return saga.send("a", PurseCommands.note("charged"));
+            });
+            try {
+                return saga.race(early, deadline).toString();
+            } finally {
+                early.cancel();
+                heard.complete(null);
+            }
+        });
+        entered.join();
+        run.cancel();
+        assertThrows(RunException.Cancelled.class, run::await);
+        assertEquals(List.of("undone"), bed.client().state(Purse.class, "a").notes);
     }
 }

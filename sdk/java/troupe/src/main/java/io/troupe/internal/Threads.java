@@ -54,14 +54,14 @@ public final class Threads {
     }
 
     /** Returns an executor with virtual threads if the JVM has them, and otherwise the pool. */
-    public static Executor lightweight() {
+    public static Executor lightweight(boolean queues) {
         try {
             return (ExecutorService)
                     Executors.class.getMethod("newVirtualThreadPerTaskExecutor").invoke(null);
         } catch (ReflectiveOperationException beforeJava21) {
-            // Starting a platform thread blocks. Another thread does that, so that the caller keeps feeding the
-            // earlier tasks, whose threads are then reused.
-            Executor starter = Executors.newSingleThreadExecutor(named("starter"));
+            // Starting a platform thread blocks. With a queue another thread does that, so that the caller keeps
+            // feeding the earlier tasks, whose threads are then reused.
+            Executor starter = queues ? Executors.newSingleThreadExecutor(named("starter")) : Runnable::run;
             return task -> starter.execute(() -> {
                 while (!tryExecute(task)) {
                     pause(1000);

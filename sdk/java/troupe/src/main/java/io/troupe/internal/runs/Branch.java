@@ -16,9 +16,8 @@ final class Branch {
     boolean isCancelled;
     boolean hasHeardCancel;
 
-    boolean isCancelDue() {
-        return isCancelled && !hasHeardCancel;
-    }
+    /** True if it was started in response to the run's cancellation, which therefore does not apply to it. */
+    boolean compensates;
 
     Object get() {
         if (failure != null) {

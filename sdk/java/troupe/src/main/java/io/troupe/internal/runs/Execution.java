@@ -23,7 +23,6 @@ import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
-import java.util.concurrent.CancellationException;
 import java.util.concurrent.Executor;
 import java.util.concurrent.Semaphore;
 import java.util.function.BooleanSupplier;
@@ -40,11 +39,17 @@ import org.slf4j.LoggerFactory;
  * one thread runs at a time, and all branches that can go on do so, oldest first, before the next outcome.
  */
 public final class Execution implements Runnable {
-    static final Executor THREADS = Threads.lightweight();
+    static final Executor THREADS = Threads.lightweight(true);
+
+    /** The branches of started runs do not queue behind a backlog of new runs. */
+    private static final Executor BRANCH_THREADS = Threads.lightweight(false);
+
     private static final Logger LOG = LoggerFactory.getLogger(Execution.class);
     private static final int RESULT_BYTES_MAX = 128 << 10;
     private static final int BRANCHES_MAX = 1000;
     private static final Outcome BRANCH_ENDED = new Outcome(new Message(Buffer.EMPTY));
+    private static final Outcome INTERRUPTED =
+            new Outcome(new Message(new Buffer().number(5, Outcome.Kind.CANCELLED.ordinal()).toArray()));
     private static final int FAILED = 1;
     private static final int CANCELLED = 2;
 
@@ -83,18 +88,16 @@ public final class Execution implements Runnable {
     private final List<Operation<?>> branches = new ArrayList<>();
     private final Map<Operation<?>, Branch> unfinished = new LinkedHashMap<>();
 
-    /** The branch whose turn it is, or null for the method itself. */
-    private Branch current;
+    private final Branch method = new Branch();
+
+    /** The branch whose turn it is. */
+    private Branch current = method;
 
     private Thread thread;
     private int endings;
     private long nowMs;
     private int seen;
-    private Outcome cancellation;
-
-    /** How often the cancellation was thrown, less the branches that it has ended. */
-    private int cancellationsHeard;
-
+    private boolean isCancelled;
     private boolean isDropped;
     private volatile Throwable defect;
     private volatile boolean isBusy = true;
@@ -150,12 +153,14 @@ public final class Execution implements Runnable {
                     RESULT_BYTES_MAX);
             return new Buffer().bytes(8, json);
         } catch (Refused | RunException e) {
+            checkUsable();
+            cancelChildren(e);
             awaitOwed();
-            boolean isCancelled = e instanceof RunException.Cancelled;
-            if (!isCancelled) {
+            int ending = e instanceof RunException.Cancelled ? CANCELLED : FAILED;
+            if (ending == FAILED) {
                 LOG.warn("{}: {} ends with {}", model.name(), EventDecoder.header(event), Failures.describe(e));
             }
-            return new Buffer().error(11, Failures.describe(e)).number(13, isCancelled ? CANCELLED : FAILED);
+            return new Buffer().error(11, Failures.describe(e)).number(13, ending);
         }
     }
 
@@ -173,7 +178,7 @@ public final class Execution implements Runnable {
             if (operation.hasRaced) {
                 warnIfFailed(operation);
             } else if (operation.isWork()) {
-                if (cancellationsHeard == 0) {
+                if (!method.hasHeardCancel) {
                     await(operation);
                 }
             } else {
@@ -190,7 +195,7 @@ public final class Execution implements Runnable {
             try {
                 loser.decoder.apply(loser.outcome);
             } catch (RuntimeException e) {
-                LOG.warn("{}: the {} lost a race and failed: {}", process.consumer().name(), loser, e.toString());
+                LOG.warn("{}: the {} was given up, and failed: {}", process.consumer().name(), loser, e.toString());
             }
         }
     }
@@ -205,9 +210,8 @@ public final class Execution implements Runnable {
                     operation.kind != Operation.Kind.STEP || steps.add(operation.name),
                     "%s is used twice in one run; in a loop, put the item into the name",
                     operation);
-            if (cancellation != null && cancellationsHeard == 0 && operation.isInterruptible()) {
-                // So far the cancellation has reached only the losers of races.
-                operation.outcome = cancellation;
+            if (isCancelDue() && operation.isInterruptible()) {
+                operation.outcome = INTERRUPTED;
                 return operation;
             }
             operation.index = operations.size();
@@ -224,9 +228,13 @@ public final class Execution implements Runnable {
 
     private void adopt(Operation<?> operation) {
         operation.execution = this;
-        if (current != null) {
-            current.started.add(operation);
-        }
+        operation.owner = current;
+        current.started.add(operation);
+    }
+
+    /** The method and each branch get a cancellation once, whether it is the run's or their own. */
+    private boolean isCancelDue() {
+        return !current.hasHeardCancel && (current.isCancelled || isCancelled && !current.compensates);
     }
 
     /** Starts a branch, and runs it until it first blocks. */
@@ -238,7 +246,11 @@ public final class Execution implements Runnable {
         Branch branch = new Branch();
         Operation<T> handle = new Operation<>(
                 Operation.Kind.BRANCH, "#" + (branches.size() + 1), outcome -> Reflection.cast(branch.get()));
-        THREADS.execute(() -> runBranch(branch, handle, body));
+        handle.branch = branch;
+        branch.compensates = isCancelled && !isCancelDue();
+        branch.isCancelled = current.isCancelled && isCancelDue();
+        handle.isObserved = branch.isCancelled;
+        BRANCH_THREADS.execute(() -> runBranch(branch, handle, body));
         adopt(handle);
         branches.add(handle);
         unfinished.put(handle, branch);
@@ -253,19 +265,14 @@ public final class Execution implements Runnable {
             branch.result = body.get();
         } catch (Refused | RunException e) {
             branch.failure = e;
-            if (branch.isCancelled) {
+            cancelChildren(e);
+            if (branch.isCancelled && !(e instanceof RunException.Cancelled)) {
                 LOG.warn("{}: the cancelled {} ends with {}", process.consumer().name(), handle, e.toString());
             }
-        } catch (CancellationException e) {
-            branch.failure = branch.isCancelled ? e : halting(e);
         } catch (Throwable e) {
             halting(e);
         }
-        handle.outcome = BRANCH_ENDED;
-        if (branch.failure instanceof RunException.Cancelled && cancellationsHeard > 0) {
-            cancellationsHeard--;
-            handle.outcome = cancellation;
-        }
+        handle.outcome = branch.failure instanceof RunException.Cancelled ? INTERRUPTED : BRANCH_ENDED;
         handle.rank = ++endings;
         unfinished.remove(handle);
         branch.suspended.release();
@@ -287,9 +294,9 @@ public final class Execution implements Runnable {
     private void blockUntil(BooleanSupplier condition) {
         Branch self = current;
         while (!condition.getAsBoolean()) {
-            if (self == null) {
+            if (self == method) {
                 unfinished.values().stream()
-                        .filter(branch -> branch.isCancelDue() || branch.canGoOn.getAsBoolean())
+                        .filter(branch -> branch.canGoOn.getAsBoolean())
                         .findFirst()
                         .ifPresentOrElse(this::resume, this::takeOutcome);
             } else {
@@ -298,30 +305,41 @@ public final class Execution implements Runnable {
                 awaitTurn(self.resumed, self);
             }
             checkUsable();
-            if (self != null && self.isCancelDue()) {
-                self.hasHeardCancel = true;
-                self.started.forEach(one -> one.hasRaced = true);
-                self.started.stream().filter(Operation::isInterruptible).forEach(this::cancel);
-                throw new CancellationException("the branch was cancelled");
-            }
         }
+    }
+
+    /** Blocks for operations. A cancelled branch stops waiting for those of others, which go on. */
+    private void blockOn(List<Operation<?>> awaited, BooleanSupplier condition) {
+        Branch self = current;
+        blockUntil(() -> condition.getAsBoolean()
+                || self.isCancelled
+                        && !self.hasHeardCancel
+                        && awaited.stream().anyMatch(one -> one.owner != self && one.isInterruptible()));
+        if (!condition.getAsBoolean()) {
+            throw cancelledAt(awaited.get(0));
+        }
+    }
+
+    private RunException cancelledAt(Operation<?> operation) {
+        current.hasHeardCancel |= isCancelDue();
+        return new RunException.Cancelled(
+                (isCancelled ? "the run" : "a branch") + " was cancelled at the " + operation);
     }
 
     <T> T await(Operation<T> operation) {
         checkAwaitable(operation);
-        blockUntil(() -> !operation.isPending());
+        blockOn(List.of(operation), () -> !operation.isPending());
         checkAwaitable(operation);
         operation.isObserved = true;
         if (operation.subject != null && operation.outcome.kind() == Outcome.Kind.OK) {
             lastWaits.merge(operation.subject, operation, (last, next) -> last.rank > next.rank ? last : next);
         }
         if (operation.outcome.kind() == Outcome.Kind.CANCELLED) {
-            cancellationsHeard++;
-            throw new RunException.Cancelled("the run was cancelled at the " + operation);
+            throw cancelledAt(operation);
         }
         try {
             return operation.decoder.apply(operation.outcome);
-        } catch (Refused | RunException | CancellationException e) {
+        } catch (Refused | RunException e) {
             throw e;
         } catch (RuntimeException e) {
             throw halting(e);
@@ -335,7 +353,7 @@ public final class Execution implements Runnable {
         }
         racers.forEach(this::checkAwaitable);
         racers.forEach(one -> one.hasRaced = true);
-        blockUntil(() -> racers.stream().anyMatch(one -> one.outcome != null)
+        blockOn(racers, () -> racers.stream().anyMatch(one -> one.outcome != null)
                 || racers.stream().allMatch(one -> one.isGivenUp));
         Operation<?> winner = Collections.min(
                 racers, Comparator.comparingInt(one -> one.outcome == null ? Integer.MAX_VALUE : one.rank));
@@ -357,11 +375,35 @@ public final class Execution implements Runnable {
             throw halting(new IllegalStateException("the " + operation + " cannot be cancelled; compensate for it"));
         }
         operation.isObserved = true;
-        if (unfinished.containsKey(operation)) {
-            unfinished.get(operation).isCancelled = true;
+        if (operation.branch != null) {
+            interrupt(operation);
         } else if (operation.isPending()) {
             operation.isGivenUp = true;
             unsent.add(message(Operation.Kind.CANCEL).number(3, operation.index));
+        }
+    }
+
+    /** Does to a branch what the node does to a cancelled run. A branch that is compensating is left alone. */
+    private void interrupt(Operation<?> operation) {
+        Branch branch = operation.branch;
+        if (branch != null && !branch.hasHeardCancel) {
+            operation.isObserved = true;
+            branch.isCancelled = true;
+            branch.started.forEach(this::interrupt);
+        } else if (branch == null && operation.isPending() && operation.isInterruptible()) {
+            operation.isObserved = true;
+            operation.outcome = INTERRUPTED;
+            operation.rank = ++endings;
+            unsent.add(message(Operation.Kind.CANCEL).number(3, operation.index));
+        } else {
+            operation.hasRaced = true;
+        }
+    }
+
+    /** Cancels the branches of a method or branch that has failed, unless a cancellation has reached them too. */
+    private void cancelChildren(RuntimeException failure) {
+        if (!(failure instanceof RunException.Cancelled && current.hasHeardCancel)) {
+            current.started.stream().filter(one -> one.branch != null).forEach(this::interrupt);
         }
     }
 
@@ -400,10 +442,8 @@ public final class Execution implements Runnable {
         seen++;
         nowMs = Math.max(nowMs, outcome.fields().number(14));
         Operation<?> operation = operations.get(outcome.fields().integer(3));
-        if (outcome.kind() == Outcome.Kind.CANCELLED) {
-            cancellation = outcome;
-        }
-        if (outcome.kind() != Outcome.Kind.ABANDONED && !operation.isGivenUp) {
+        isCancelled |= outcome.kind() == Outcome.Kind.CANCELLED;
+        if (outcome.kind() != Outcome.Kind.ABANDONED && !operation.isGivenUp && operation.outcome != INTERRUPTED) {
             operation.outcome = outcome;
             operation.rank = ++endings;
         }

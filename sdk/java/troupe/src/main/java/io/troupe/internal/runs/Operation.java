@@ -38,6 +38,11 @@ public final class Operation<T> implements Pending<T> {
     final String name;
     final Function<Outcome, T> decoder;
     Execution execution;
+    Branch owner;
+
+    /** The branch that an operation of the kind BRANCH stands for. */
+    Branch branch;
+
     int index;
     int flags;
     Outcome outcome;
