@@ -132,6 +132,7 @@ class Help(unittest.TestCase):
 
 # The examples that are only parsed, as test_options.c parses all, and why.
 NOT_RUN = {
+    "troupe dev src/main": "needs Maven; tests/interop/java_project.py runs it",
     "troupe dev app.ts": "needs Node.js; develop.py runs it",
     "troupe rehearse --sample 5% --type order -- node": "needs Node.js; rehearsal.py runs it",
     "troupe work --workers auto": "starts a program for each core; work_group.py runs it",

@@ -125,7 +125,7 @@ static enum tr_exit init_typescript(void)
 	if (code == TR_DONE) {
 		if (!init_exists("node_modules/troupe")) {
 			printf("\nFirst install Troupe's package here, from its file: npm install "
-			       "PATH/troupe-*.tgz\n");
+			       "PATH/troupe-*.npm.tgz\n");
 		}
 		printf("\nNext:\n  npm install && npm test\n  npx --no-install troupe dev "
 		       "app.ts\n");

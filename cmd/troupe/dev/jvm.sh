@@ -18,6 +18,7 @@ else
 	classes=
 	cat > "$scratch/init.gradle" <<-'END'
 		allprojects {
+		    if (projectDir != gradle.startParameter.currentDir) return
 		    tasks.register('troupeClasspath') {
 		        def classpath = sourceSets.main.runtimeClasspath
 		        def target = new File(project.property('troupeScratch'), 'classpath')

@@ -1,5 +1,7 @@
 package bank
 
+import io.troupe.CommandCall
+import io.troupe.Union
 import io.troupe.testing.AggregateFixture.given
 import io.troupe.testing.TestNode
 import org.junit.jupiter.api.Assertions.assertEquals
@@ -25,5 +27,15 @@ class WalletTest {
             assertEquals(listOf("gift", null), client.query("ann", WalletCommands.notes()))
             assertEquals(100, client.state(Wallet::class.java, "charity").balance)
         }
+    }
+
+    @Union(tag = "by")
+    sealed class Payment
+
+    data object Cash : Payment()
+
+    @Test
+    fun `a sealed class keeps its tag in a call without a class`() {
+        assertEquals("""{"by":"Cash"}""", String(CommandCall.json("till", "Pay", Cash).payload()))
     }
 }

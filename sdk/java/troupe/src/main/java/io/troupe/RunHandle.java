@@ -107,7 +107,8 @@ public final class RunHandle {
 
     private void checkKnown(Message listing) {
         if (!listing.has(1) && listing.has(3)) {
-            throw new TroupeException(Code.NOT_FOUND, this + " is too old for its result to be known");
+            throw new TroupeException(
+                    Code.NOT_FOUND, this + " is too old for its result to be known; raise @ProcessManager(keep)");
         }
     }
 

@@ -111,7 +111,7 @@ public final class Json extends Codec {
         }
     }
 
-    /** Returns the interface with a Union annotation that a type belongs to, or else the type. */
+    /** Returns the supertype with a Union annotation that a type belongs to, or else the type. */
     private static Class<?> unionOf(Class<?> type) {
         for (Class<?> base : type.getInterfaces()) {
             Class<?> found = base.isSealed() ? unionOf(base) : type;
@@ -119,7 +119,9 @@ public final class Json extends Codec {
                 return found;
             }
         }
-        return type;
+        Class<?> base = type.getSuperclass();
+        Class<?> found = base != null && base.isSealed() ? unionOf(base) : type;
+        return found.isAnnotationPresent(Union.class) ? found : type;
     }
 
     private void writeTree(JsonNode tree, Output out) {

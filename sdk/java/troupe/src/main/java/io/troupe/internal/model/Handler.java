@@ -35,6 +35,8 @@ public final class Handler {
 
     Handler(Class<?> aggregate, Method method) {
         this.method = method;
+        Arguments.check(
+                !method.getName().contains("$"), "%s cannot be internal; Kotlin renames it", Reflection.label(method));
         name = Arguments.matching(
                 "the name of a command or query",
                 Codecs.nameOf(method, Codecs.capitalized(method.getName())),
