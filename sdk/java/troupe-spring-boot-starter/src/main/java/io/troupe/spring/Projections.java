@@ -8,6 +8,7 @@ import java.util.Map;
 import java.util.concurrent.ConcurrentHashMap;
 import javax.sql.DataSource;
 import org.springframework.beans.factory.BeanFactory;
+import org.springframework.boot.jdbc.metadata.DataSourcePoolMetadataProvider;
 import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.support.TransactionTemplate;
 
@@ -23,6 +24,23 @@ public final class Projections {
     /** Waits until a projection's tables include a command's events, or fails with TIMEOUT. */
     public void await(Class<?> projection, Position position, Duration timeout) {
         byBean.computeIfAbsent(beans.getBean(projection), this::bind).await(position, timeout);
+    }
+
+    /** Throws if so many projections would exhaust the pool. A pool of unknown size passes. */
+    void checkPool(long count) {
+        if (count == 0) {
+            return;
+        }
+        for (var provider : beans.getBeanProvider(DataSourcePoolMetadataProvider.class)) {
+            var pool = provider.getDataSourcePoolMetadata(beans.getBean(DataSource.class));
+            Integer size = pool == null ? null : pool.getMax();
+            Arguments.check(
+                    size == null || size <= 0 || size >= count + 2,
+                    "the pool of %d connections is too small: the projections keep %d, and a rebuild and the"
+                            + " application need one each; raise spring.datasource.hikari.maximum-pool-size, or your"
+                            + " pool's limit, to at least %d",
+                    size, count, count + 2);
+        }
     }
 
     JdbcProjection bind(Object bean) {

@@ -4,12 +4,16 @@ import io.troupe.Aggregate;
 import io.troupe.Follows;
 import io.troupe.JdbcProjection;
 import io.troupe.Mapper;
+import io.troupe.On;
 import io.troupe.Projection;
 import io.troupe.Unique;
 import io.troupe.Worker;
+import io.troupe.internal.Arguments;
 import io.troupe.internal.Contract;
+import io.troupe.internal.Reflection;
 import io.troupe.internal.model.ConsumerModel;
 import java.lang.annotation.Annotation;
+import java.lang.reflect.Method;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.stream.Stream;
@@ -20,7 +24,9 @@ import org.springframework.boot.autoconfigure.AutoConfigurationPackages;
 import org.springframework.context.ConfigurableApplicationContext;
 import org.springframework.context.SmartLifecycle;
 import org.springframework.context.annotation.ClassPathScanningCandidateComponentProvider;
+import org.springframework.core.annotation.AnnotatedElementUtils;
 import org.springframework.core.type.filter.AnnotationTypeFilter;
+import org.springframework.scheduling.annotation.Async;
 import org.springframework.util.ClassUtils;
 
 /** Finds the application's parts, and serves them from before its web server starts until after that has stopped. */
@@ -50,14 +56,27 @@ final class WorkerLifecycle implements SmartLifecycle {
                 .map(name -> ClassUtils.resolveClassName(name, context.getClassLoader()));
     }
 
+    private static void refuseAsync(Class<?> type) {
+        for (Method method : Reflection.methods(type, On.class)) {
+            Arguments.check(
+                    Stream.of(type, ClassUtils.getMostSpecificMethod(method, type))
+                            .noneMatch(element -> AnnotatedElementUtils.hasAnnotation(element, Async.class)),
+                    "%s would lose events, because an event counts as handled when the method returns;"
+                            + " remove @Async from the method and its class",
+                    Reflection.label(method));
+        }
+    }
+
     private List<Object> parts() {
         List<Object> parts = new ArrayList<>(scan(Aggregate.class)
                 .filter(type -> !type.isAnnotationPresent(Contract.class))
                 .toList());
         for (Object bean : context.getBeansWithAnnotation(Follows.class).values()) {
+            refuseAsync(ClassUtils.getUserClass(bean));
             boolean isProjection = ConsumerModel.classOf(bean).isAnnotationPresent(Projection.class);
             parts.add(isProjection ? projections.bind(bean) : bean);
         }
+        projections.checkPool(parts.stream().filter(JdbcProjection.class::isInstance).count());
         Stream.of(Unique.class, Mapper.class, JdbcProjection.class)
                 .forEach(type -> parts.addAll(context.getBeansOfType(type).values()));
         scan(Follows.class)
@@ -79,10 +98,25 @@ final class WorkerLifecycle implements SmartLifecycle {
         Thread keeper = new Thread(() -> {
             if (hasFailed.join()) {
                 context.close();
+                exitAfterMain();
             }
         }, "troupe-keeper");
         keeper.setDaemon(false);
         keeper.start();
+    }
+
+    /** Exits with 1 once main has returned. A test runner or an application server stays in main, and lives on. */
+    private static void exitAfterMain() {
+        try {
+            for (Thread thread : Thread.getAllStackTraces().keySet()) {
+                if (thread.getName().equals("main")) {
+                    thread.join();
+                }
+            }
+            System.exit(1);
+        } catch (InterruptedException e) {
+            Thread.currentThread().interrupt();
+        }
     }
 
     @Override
