@@ -9,6 +9,7 @@ import io.troupe.internal.json.Codecs;
 import io.troupe.internal.json.Json;
 import io.troupe.internal.model.AggregateModel;
 import io.troupe.internal.model.EventDecoder;
+import io.troupe.internal.projections.Histories;
 import io.troupe.internal.wire.Answer;
 import io.troupe.internal.wire.Buffer;
 import io.troupe.internal.wire.Call;
@@ -50,6 +51,7 @@ public final class Client implements AutoCloseable {
         byte[] random = new byte[12];
         new SecureRandom().nextBytes(random);
         idPrefix = Base64.getUrlEncoder().encodeToString(random);
+        Histories.add(cluster);
     }
 
     /** Creates a client from TROUPE_URL, TROUPE_TOKEN or TROUPE_TOKEN_FILE, and TROUPE_CA. */
@@ -269,6 +271,7 @@ public final class Client implements AutoCloseable {
     /** Closes the connections. Calls in flight fail. */
     @Override
     public void close() {
+        Histories.remove(cluster);
         cluster.close();
     }
 

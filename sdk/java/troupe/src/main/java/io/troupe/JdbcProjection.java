@@ -28,11 +28,18 @@ public final class JdbcProjection {
         model = ProjectionModel.of(projection, pool::getConnection, around);
     }
 
-    /** Waits until the tables include a command's events, or fails with TIMEOUT. It works in any process. */
+    /**
+     * Waits until the tables include a command's events, or fails with TIMEOUT. It works in any process. It fails with
+     * GONE if the tables were built from another event history than that of the process's open clients.
+     */
     public void await(Position position, Duration timeout) {
         long deadlineMs = Threads.nowMs() + Arguments.positiveMs("timeout", timeout);
-        for (int looks = 0; !Progress.hasReached(model, position); looks++) {
-            if (Threads.nowMs() >= deadlineMs || Thread.currentThread().isInterrupted()) {
+        for (int looks = 0; ; looks++) {
+            boolean isLate = Threads.nowMs() >= deadlineMs;
+            if (Progress.hasReached(model, position, isLate || looks % 40 == 39)) {
+                return;
+            }
+            if (isLate || Thread.currentThread().isInterrupted()) {
                 throw new TroupeException(
                         Code.TIMEOUT,
                         "projection " + model.name() + " has not reached " + position

@@ -20,22 +20,26 @@ import io.troupe.Stored;
 import io.troupe.Worker;
 import io.troupe.internal.projections.Database;
 import io.troupe.testing.ProjectionFixture;
+import io.troupe.testing.TestNode;
 import io.troupe.testing.TroupeExtension;
 import io.troupe.tests.Purse.Added;
 import io.troupe.tests.Purse.Noted;
 import java.nio.file.Path;
+import java.sql.Connection;
 import java.sql.DriverManager;
 import java.sql.SQLException;
 import java.time.Duration;
 import java.util.List;
 import java.util.Random;
 import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.Semaphore;
 import org.junit.jupiter.api.Assumptions;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.RegisterExtension;
 import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
+import org.postgresql.ds.PGSimpleDataSource;
 
 class ProjectionTest {
     private static final String SETUP = "CREATE TABLE sums (id TEXT, cents INT)";
@@ -176,6 +180,42 @@ class ProjectionTest {
             Support.until("it stops there", () -> troupe(bed.node().url(), "projection", "status", "sums")
                     .contains("purse/a event 2"));
             assertTrue(worker.isReady());
+        }
+    }
+
+    @ParameterizedTest
+    @ValueSource(booleans = {false, true})
+    void awaitRefusesTheTablesOfAnotherCluster(boolean isFenced) {
+        open("sqlite");
+        var projection = new JdbcProjection(isFenced ? new Tenfold() : new Sums(), url);
+        try (TestNode other = TestNode.start(Purse.class, projection)) {
+            for (int i = 0; i < 5; i++) {
+                projection.await(other.client().send("a", PurseCommands.add(1)).position(), PATIENCE);
+            }
+        }
+        fails(Code.GONE, () -> projection.await(add("a", 1), PATIENCE));
+    }
+
+    @Test
+    void aRebuildThatWaitsForAConnectionShowsInTheStatus() {
+        open("postgresql");
+        Semaphore free = new Semaphore(1);
+        var pool = new PGSimpleDataSource() {
+            @Override
+            public Connection getConnection() throws SQLException {
+                free.acquireUninterruptibly();
+                return DriverManager.getConnection(url);
+            }
+        };
+        var reader = new JdbcProjection(new Sums(), url);
+        try (Worker worker = serve(new JdbcProjection(new Sums(), pool))) {
+            reader.await(add("a", 1), PATIENCE);
+            reader.rebuild();
+            Support.until("the status says why", () -> troupe(bed.node().url(), "projection", "status", "sums")
+                    .contains("second connection"));
+            free.release();
+            reader.await(add("a", 2), PATIENCE);
+            assertEquals("[[1], [2]]", rows());
         }
     }
 

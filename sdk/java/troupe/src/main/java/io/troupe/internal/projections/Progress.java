@@ -11,7 +11,7 @@ import io.troupe.internal.Arguments;
 import io.troupe.internal.json.Json;
 import java.util.List;
 
-/** Reads feed positions, and how far a projection's tables have come, and asks for rebuilds. It needs no node. */
+/** Reads feed positions, and how far a projection's tables have come, and asks for rebuilds. */
 public final class Progress {
     private Progress() {}
 
@@ -22,40 +22,56 @@ public final class Progress {
         return Long.parseLong("0" + (mark < 0 ? part : part.substring(0, mark)), 16);
     }
 
-    /** Takes a connection for one look only, so that waiting requests cannot exhaust the pool. */
-    public static boolean hasReached(ProjectionModel model, Position position) {
+    /**
+     * Takes a connection for one look only, so that waiting requests cannot exhaust the pool. The cluster is asked
+     * about the tables' history if they seem to have reached the position, or if they are slow to.
+     */
+    public static boolean hasReached(ProjectionModel model, Position position, boolean isSlow) {
+        JsonNode asked;
+        JsonNode state;
+        String stored;
         try (Database db = new Database(model.connect())) {
-            return hasReached(db, model, position);
+            if (!exists(db, "troupe_projections")) {
+                return false;
+            }
+            // The position is read last, because a rebuild may lower it in between.
+            asked = state(db, "rebuild:" + model.name());
+            state = state(db, model.name());
+            stored = unfenced(
+                    String.join("", db.column("SELECT position FROM troupe_positions WHERE name = ?", model.name())));
         } catch (SqlFailure e) {
             if (SqlFailure.isContention(e)) {
                 return false;
             }
             throw e;
         }
-    }
-
-    private static boolean hasReached(Database db, ProjectionModel model, Position position) {
-        if (!exists(db, "troupe_projections")) {
-            return false;
-        }
-        // The position is read last, because a rebuild may lower it in between.
-        JsonNode asked = state(db, "rebuild:" + model.name());
-        JsonNode state = state(db, model.name());
-        String stored =
-                String.join("", db.column("SELECT position FROM troupe_positions WHERE name = ?", model.name()));
-        if (state.hasNonNull("gone") && !state.hasNonNull("next") && asked.isEmpty()) {
-            throw new TroupeException(
-                    Code.GONE,
-                    "rebuild projection " + model.name() + ": "
-                            + state.at("/gone/why").asText());
-        }
         int version = model.options().version();
         boolean awaitsRebuild = !asked.isEmpty() && asked.path("version").asInt() <= version
                 || state.at("/next/awaited").asBoolean()
                         && state.at("/next/version").asInt() <= version;
-        return !awaitsRebuild
-                && state.at("/live/version").asInt() >= version
+        if (awaitsRebuild) {
+            return false;
+        }
+        boolean isThere = state.at("/live/version").asInt() >= version
                 && offset(stored.split("\\."), position.shard()) >= position.offset();
+        String gone = state.at("/gone/position").asText().equals(stored) ? state.at("/gone/why").asText() : "";
+        // A worker of another cluster may have left or removed the note, so the cluster's response counts more.
+        if (!stored.isEmpty() && (isThere || isSlow || !gone.isEmpty())) {
+            gone = Histories.whyGone(model.consumer(), stored).orElse(gone);
+        }
+        if (!gone.isEmpty() && !state.hasNonNull("next")) {
+            throw new TroupeException(Code.GONE, "rebuild projection " + model.name() + ": " + gone);
+        }
+        return isThere && gone.isEmpty();
+    }
+
+    /** Undoes the form in which a position of a version above 1 is stored, which no node would accept. */
+    private static String unfenced(String stored) {
+        if (!stored.startsWith("f1.") || !stored.contains("-")) {
+            return stored;
+        }
+        String parts = stored.replace("f1.0-000000", "f1.").replace("-000000", "").substring(3);
+        return parts.isEmpty() ? "" : "f2." + parts;
     }
 
     /** Leaves a row that a worker with this definition acts on, even if that is the first to use the database. */

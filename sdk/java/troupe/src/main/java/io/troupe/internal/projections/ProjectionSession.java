@@ -16,6 +16,7 @@ import java.sql.DriverManager;
 import java.sql.SQLException;
 import java.util.List;
 import java.util.Map;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.stream.IntStream;
 
@@ -24,6 +25,7 @@ final class ProjectionSession extends DeliverySession {
     private static final int STALE = 3;
     private static final int QUIET_POLLS = 3;
     private static final int LOCK_TRIES = 5;
+    private static final long CONNECT_MS = 2000;
 
     final JsonNode plan;
     final boolean isRebuild;
@@ -32,6 +34,11 @@ final class ProjectionSession extends DeliverySession {
     private final AtomicBoolean caughtUp = new AtomicBoolean();
     private final Object opening = new Object();
     private volatile Tables tables;
+
+    /** The last attempt to open a rebuild's connection, which completes with its problem or with "". */
+    private CompletableFuture<String> connecting;
+
+    private String whyUnconnected = "the rebuild waits for a second connection; if the pool is exhausted, enlarge it";
     private volatile String gone;
     private volatile String problem = "";
     private volatile long parked;
@@ -88,9 +95,34 @@ final class ProjectionSession extends DeliverySession {
         }
     }
 
+    /** Connects in the background, because an exhausted pool blocks, and only a session that has joined is listed. */
+    private String connectionProblem() {
+        synchronized (opening) {
+            if (connecting == null) {
+                connecting = connect();
+                Threads.await(connecting::isDone, CONNECT_MS);
+            }
+            if (connecting.isDone()) {
+                whyUnconnected = connecting.join();
+                connecting = whyUnconnected.isEmpty() ? connecting : connect();
+            }
+            return whyUnconnected;
+        }
+    }
+
+    private CompletableFuture<String> connect() {
+        return CompletableFuture.runAsync(tables().db()::isSqlite, Threads.POOL)
+                .handle((done, error) -> error == null ? "" : Scripts.describe(error.getCause()));
+    }
+
     private Start readStart() {
         if (!plan.path("problem").asText().isEmpty()) {
             return new Start("", plan.get("problem").asText());
+        }
+        String unconnected = isRebuild && !plan.get("writer").has("file") ? connectionProblem() : "";
+        if (!unconnected.isEmpty()) {
+            warn(unconnected);
+            return new Start("", unconnected);
         }
         try {
             return tables().db().transaction(() -> {
