@@ -17,7 +17,8 @@
 #include "runtime/base/log.h"
 #include "runtime/base/text.h"
 
-#define EMPTY_MS      100u /* least interval between deliveries that have no events */
+#define EMPTY_MS      100u   /* least interval between deliveries that have no events */
+#define VERIFY_MS     10000u /* an idle worker gets an empty delivery this often */
 #define RETRY_MS      100u
 #define RETRY_MAX_MS  5000u
 #define ATTEMPTS      3u /* failed attempts before an event is parked */
@@ -420,7 +421,9 @@ static void projection_deliver(struct ac_consumer_session *session, struct pr_bu
 		projection_take_events(session);
 	}
 	bool moves = projection_cut(consumer);
-	if (session->flight_count > 0 || session->verify ||
+	/* Only a delivery finds out that a restore of the database has moved the position back. */
+	bool is_due = consumer->entry->subscription == NULL && now >= session->sent_ms + VERIFY_MS;
+	if (session->flight_count > 0 || session->verify || is_due ||
 		(moves && now >= session->sent_ms + EMPTY_MS)) {
 		session->ticket = ++consumer->host->tickets;
 		session->sent_ms = now;

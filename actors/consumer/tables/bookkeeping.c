@@ -27,14 +27,39 @@
 	"'f1.0-000000', 'f1.'), '-000000', ''), 4), ''), '') ELSE position END"
 #define VERSION "CASE WHEN " IS_FENCED " THEN 0 ELSE {version_column} END"
 
-const char *ac_bookkeeping_lock(struct ac_task *task, const char *key, bool is_shared)
+/* Returns the statement that takes a lock. In PostgreSQL it waits as long as the holder keeps running
+ * statements, and otherwise fails with the error `condition`, naming the holder. The server hides the
+ * activity of other roles, so such a holder counts as stalled. */
+static const char *bookkeeping_lock_or_raise(
+	struct ac_task *task, const char *key, bool is_shared, const char *condition)
 {
 	if (task->dialect == &ac_dialect_sqlite) {
 		return "UPDATE main.troupe_positions SET name = name WHERE 0";
 	}
 	const char *hash = ac_task_hash(task, AC_TEXT(task, "{home}/{1}", AC_TEXT(task, key)));
-	return AC_TEXT(task, "SELECT pg_advisory_xact_lock{1}({2})", is_shared ? "_shared" : "",
-		ac_task_number(task, strtoll(hash, NULL, 16)));
+	return AC_TEXT(task,
+		"DO $$ DECLARE usual text; holder text; BEGIN "
+		"WHILE NOT pg_try_advisory_xact_lock{1}({2}) LOOP BEGIN "
+		"usual := current_setting('lock_timeout'); SET LOCAL lock_timeout = '5s'; "
+		"PERFORM pg_advisory_xact_lock{1}({2}); "
+		"PERFORM set_config('lock_timeout', usual, true); "
+		"EXCEPTION WHEN lock_not_available THEN PERFORM pg_stat_clear_snapshot(); "
+		"SELECT concat(pid, ' (' || state || ')') INTO holder "
+		"FROM pg_locks JOIN pg_stat_activity USING (pid) "
+		"WHERE locktype = 'advisory' AND granted AND datname = current_database() "
+		"AND (classid::bigint << 32 | objid::bigint) = {2} "
+		"AND coalesce(state_change < clock_timestamp() - interval '5s', true); "
+		"IF FOUND THEN RAISE {3} USING MESSAGE = "
+		"'the advisory lock of the projection is held by PostgreSQL backend ' || holder || "
+		"'; if its worker is frozen, end that worker, and set "
+		"idle_in_transaction_session_timeout'; END IF; END; END LOOP; END $$",
+		is_shared ? "_shared" : "", ac_task_number(task, strtoll(hash, NULL, 16)),
+		condition);
+}
+
+const char *ac_bookkeeping_lock(struct ac_task *task, const char *key)
+{
+	return bookkeeping_lock_or_raise(task, key, false, "lock_not_available");
 }
 
 const char *ac_bookkeeping_store(struct ac_task *task, const char *position, json_int_t version)
@@ -100,7 +125,7 @@ static enum ac_task_end bookkeeping_inspect(struct ac_task *task)
 			continue;
 		}
 		if (missing == NULL && task->dialect != &ac_dialect_sqlite) {
-			AC_STEP(task, PLAIN, "{1}", ac_bookkeeping_lock(task, "", false));
+			AC_STEP(task, PLAIN, "{1}", ac_bookkeeping_lock(task, ""));
 		}
 		missing = missing != NULL ? missing : tables[i][0];
 		const char *version = ac_json_flag(task->projection, "versionColumn")
@@ -195,7 +220,7 @@ enum ac_task_end ac_bookkeeping_read(struct ac_task *task)
 void ac_change_begin(struct ac_task *task)
 {
 	ac_json_put(task->script, "writes", json_true());
-	AC_STEP(task, PLAIN, "{1}", ac_bookkeeping_lock(task, "{name}", false));
+	AC_STEP(task, PLAIN, "{1}", ac_bookkeeping_lock(task, "{name}"));
 	AC_STEP(task, MOVED,
 		"SELECT 'other workers keep changing its state' WHERE coalesce((SELECT "
 		"CAST(" VERSION " AS TEXT) FROM troupe_positions" MINE
@@ -262,8 +287,10 @@ json_t *ac_bookkeeping_writer(struct ac_task *task, const json_t *generation, bo
 		{"unparkAll", "DELETE" PARKED_ROWS " AND shard >= 0"}};
 	const bool is_sqlite = task->dialect == &ac_dialect_sqlite;
 	const json_int_t version = ac_json_number(generation, "version");
+	/* Packages report this error at once, whereas they retry lock_not_available silently. */
+	const char *const condition = "object_in_use";
 	const char *key = is_shadow ? "{place}" : "{name}",
-		   *lock = ac_bookkeeping_lock(task, key, false);
+		   *lock = bookkeeping_lock_or_raise(task, key, false, condition);
 	ac_task_define(task, "prefix", AC_TEXT(task, is_shadow && !is_sqlite ? "{place}." : ""));
 	const char *fence = "",
 		   *store = AC_TEXT(task, "UPDATE {prefix}troupe_positions SET position = ?" MINE);
@@ -283,7 +310,8 @@ json_t *ac_bookkeeping_writer(struct ac_task *task, const json_t *generation, bo
 	}
 	bookkeeping_add_opening(task, "read", is_sqlite ? NULL : lock);
 	bookkeeping_add_opening(task, "lock", lock);
-	bookkeeping_add_opening(task, "share", ac_bookkeeping_lock(task, key, true));
+	bookkeeping_add_opening(
+		task, "share", bookkeeping_lock_or_raise(task, key, true, condition));
 	/* A marker row shows a function that ends the transaction: it survives a commit, and no rollback. */
 	AC_STEP_IN(task, "enter", PLAIN, PARK "VALUES ({'name}, -1, {connection}, 0, '')");
 	AC_STEP_IN(task, "leave", FAILED,

@@ -279,7 +279,7 @@ static void postgres_shadow_add_move(struct ac_task *task)
 static enum ac_task_end postgres_shadow_swap(struct ac_task *task, bool is_patient)
 {
 	ac_change_begin(task);
-	AC_STEP(task, PLAIN, "{1}", ac_bookkeeping_lock(task, "{place}", false));
+	AC_STEP(task, PLAIN, "{1}", ac_bookkeeping_lock(task, "{place}"));
 	/* Readers queue behind a swap that waits for a long query. */
 	AC_STEP(task, PLAIN, "SET LOCAL lock_timeout = '3s'");
 	if (is_patient) {

@@ -161,7 +161,7 @@ void ac_bookkeeping_add_watch(struct ac_task *task);
  * unless the rows are still as they were read. Its commit stores task->state, and reads again. */
 void ac_change_begin(struct ac_task *task);
 enum ac_task_end ac_change_commit(struct ac_task *task);
-const char *ac_bookkeeping_lock(struct ac_task *task, const char *key, bool is_shared);
+const char *ac_bookkeeping_lock(struct ac_task *task, const char *key);
 /* Returns the statement that sets the live tables' position to the SQL expression. */
 const char *ac_bookkeeping_store(struct ac_task *task, const char *position, json_int_t version);
 void ac_bookkeeping_add_start(struct ac_task *task);

@@ -18,7 +18,7 @@ from projected import SEEN, Projected, ProjectedToPostgres, postgres
 from safe import wire
 from tally import Added, Tally
 from test_worker import OldTally
-from troupe import Command, Stored, Worker, _database, _scripts, projection
+from troupe import Command, Stored, Worker, _bookkeeping, _database, _scripts, projection
 
 
 def of(version: int, *numbers: int) -> list[tuple[int, int]]:
@@ -391,6 +391,29 @@ class WithPostgres(WithSqlite, ProjectedToPostgres):
                  f"GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA public TO {self.name}")
         return functools.partial(psycopg2.connect, self.url, user=self.name,
                                  cursor_factory=psycopg2.extras.RealDictCursor)
+
+    async def test_a_restored_database_catches_up_without_a_new_event(self) -> None:
+        await self.work(seen := self.seen())
+        await seen.reached(await self.add(1), 60)
+        dumped, = self.sql("SELECT position FROM troupe_positions")
+        await seen.reached(at := await self.add(2), 60)
+        self.sql("BEGIN", f"UPDATE troupe_positions SET position = '{dumped}'", "DELETE FROM seen WHERE n = 2")
+        await seen.reached(at, 60)
+        self.assertEqual(self.rows(), of(1, 1, 2))
+
+    async def test_a_wait_for_the_lock_names_its_stalled_holder(self) -> None:
+        timeouts = set()
+        seen = self.seen(1, lambda n, db: timeouts.add(db.execute("SHOW lock_timeout").fetchone()), on_error="park")
+        await self.work(seen)
+        await seen.reached(await self.add(1), 60)
+        with self.connect() as frozen, frozen.transaction():
+            frozen.execute(f"SELECT pg_advisory_xact_lock({int(_bookkeeping._hash(f'public/{self.name}'), 16)})")
+            at = await self.add(2)
+            await self.logged(cause := f"backend {frozen.info.backend_pid} (idle in transaction)")
+            await self.until(lambda: cause in run_troupe("projection", "status", self.name, url=self.node.url).out)
+            await self.until(lambda: self.sql("SELECT 1 FROM pg_locks WHERE NOT granted"))
+        await seen.reached(at, 60)
+        self.assertEqual((self.rows(), timeouts), (of(1, 1, 2), {("0",)}))
 
     async def test_a_role_that_may_only_write_rows_runs_and_rebuilds(self) -> None:
         async with await self.work(owner := self.seen()):
