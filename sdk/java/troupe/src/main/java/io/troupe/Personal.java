@@ -16,7 +16,7 @@ public @interface Personal {
     /** Returns the stored name of the field with the person's id. By default the entity's id is the person's. */
     String by() default "";
 
-    /** Returns the JSON that replaces the field. Plain text needs none. */
+    /** Returns the JSON that replaces the field, so a text or date has quotes. A plain text field needs none. */
     String standIn() default "";
 
     /** Returns the field's path within {@link Upcast}, or the key of the metadata within {@link Aggregate}. */

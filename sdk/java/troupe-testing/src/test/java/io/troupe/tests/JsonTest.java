@@ -6,6 +6,7 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import com.fasterxml.jackson.databind.JsonNode;
 import io.troupe.Inline;
 import io.troupe.Name;
 import io.troupe.Nullable;
@@ -15,9 +16,11 @@ import io.troupe.Union;
 import io.troupe.internal.json.Codecs;
 import io.troupe.internal.json.Json;
 import io.troupe.internal.json.Mismatch;
+import io.troupe.internal.json.PersonalFields;
 import java.math.BigDecimal;
 import java.time.Duration;
 import java.time.Instant;
+import java.time.LocalDate;
 import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Map;
@@ -161,5 +164,80 @@ class JsonTest {
             assertThrows(Mismatch.class, () -> read(Place.class, json), json);
         }
         assertThrows(IllegalArgumentException.class, () -> Codecs.MESSAGES.of(Email.class));
+    }
+
+    @Test
+    void namesTheNullItemOfATuple() {
+        fails("[0]: is null", () -> Json.text(new Place(null, "a")));
+    }
+
+    @Inline
+    record Children(List<Parent> all) {}
+
+    record Parent(Children children) {}
+
+    @Test
+    void anInlineRecordContainsItselfOnlyThroughANamedOne() {
+        @Inline
+        record Tree(List<Tree> children) {}
+        fails("Tree contains itself", () -> Codecs.MESSAGES.of(Tree.class));
+        assertEquals(List.of(), marked(Children.class));
+    }
+
+    private static List<String> marked(Class<?> event) {
+        return PersonalFields.of(Codecs.MESSAGES.of(event)).stream()
+                .map(mark -> mark.get("field").asText())
+                .toList();
+    }
+
+    sealed interface Party {}
+
+    record Customer(@Personal("customer") String name) implements Party {}
+
+    record Employee(@Personal("employee") String name) implements Party {}
+
+    @Test
+    void aMarkerReachesNoOtherValue() {
+        record Shop(String name) {}
+        @Inline
+        record Deal(Customer buyer, Shop shop) {}
+        @Inline
+        record Noted(Customer buyer, Map<String, String> notes) {}
+        @Inline
+        record Raw(Customer buyer, JsonNode rest) {}
+        @Inline
+        record Couple(Customer one, Customer other) {}
+        record Signed(Party by) {}
+        record Dealt(Deal by) {}
+        record Annotated(Noted by) {}
+        record Imported(Raw by) {}
+        record Shared(Couple by, Shop shop) {}
+        for (Class<?> event : List.of(Signed.class, Dealt.class, Annotated.class, Imported.class)) {
+            fails("by.name: another member", () -> marked(event));
+        }
+        assertEquals(List.of("by.name"), marked(Shared.class));
+    }
+
+    @Test
+    void byDoesNotSkipAnEnclosingRecord() {
+        record Address(@Personal(value = "user", by = "who") String street) {}
+        record Recipient(String who, Address address) {}
+        record Gift(String who, List<Recipient> to) {}
+        fails("to.address.street: by cannot name", () -> marked(Gift.class));
+        assertEquals(List.of("address.street"), marked(Recipient.class));
+    }
+
+    @Test
+    void personalJsonNeedsAStandIn() {
+        record Bare(@Personal("user") List<JsonNode> forms) {}
+        record Filled(@Personal(value = "user", standIn = "{}") JsonNode form) {}
+        fails("needs a standIn", () -> marked(Bare.class));
+        assertEquals(List.of("form"), marked(Filled.class));
+    }
+
+    @Test
+    void saysThatAStandInNeedsQuotes() {
+        record Born(@Personal(value = "user", standIn = "1900-01-01") LocalDate on) {}
+        fails("with quotes", () -> marked(Born.class));
     }
 }

@@ -28,7 +28,16 @@ public abstract class Codec {
     }
 
     /** Reports the personal fields within a value at this path. */
-    void findPersonal(String path, PersonalFields found) {}
+    void findPersonal(String path, PersonalFields found) {
+        if (this == Json.TREE) {
+            found.addOpaque(path);
+        }
+    }
+
+    /** Returns the codec of the innermost values of lists, maps and optional values. */
+    Codec element() {
+        return this;
+    }
 
     void writeChecked(Object value, Output out) {
         if (value == null) {

@@ -4,7 +4,9 @@ import com.fasterxml.jackson.core.JsonToken;
 import com.fasterxml.jackson.databind.node.ObjectNode;
 import io.troupe.internal.Arguments;
 import java.io.IOException;
+import java.util.HashSet;
 import java.util.List;
+import java.util.Set;
 
 /** The codec of a record with {@link io.troupe.Inline}. */
 final class InlineCodec extends Codec {
@@ -27,6 +29,16 @@ final class InlineCodec extends Codec {
                 !(only() instanceof NullableCodec),
                 "%s is @Inline, so its only field cannot be null; mark the field that holds it",
                 type.getSimpleName());
+        Arguments.check(
+                !holds(this, new HashSet<>()), "%s contains itself, so it cannot be @Inline", type.getSimpleName());
+    }
+
+    /** Looks only through inline records, because a declaration refers to any other record by its name. */
+    private boolean holds(Codec wanted, Set<Codec> seen) {
+        return seen.add(this)
+                && members.stream()
+                        .map(member -> member.codec().element())
+                        .anyMatch(one -> one == wanted || one instanceof InlineCodec next && next.holds(wanted, seen));
     }
 
     /** Returns the codec of the only field, or null for a tuple. */
@@ -64,8 +76,13 @@ final class InlineCodec extends Codec {
         out.open('[');
         int index = 0;
         for (ObjectCodec.Member member : members) {
-            out.comma(index++);
-            member.codec().writeChecked(member.getter().apply(value), out);
+            out.comma(index);
+            try {
+                member.codec().writeChecked(member.getter().apply(value), out);
+            } catch (Mismatch e) {
+                throw e.within("[" + index + "]");
+            }
+            index++;
         }
         out.close(']');
     }

@@ -62,6 +62,11 @@ final class ListCodec extends Codec {
     }
 
     @Override
+    Codec element() {
+        return item.element();
+    }
+
+    @Override
     void findPersonal(String path, PersonalFields found) {
         item.findPersonal(path, found);
     }

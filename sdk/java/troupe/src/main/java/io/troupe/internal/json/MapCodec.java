@@ -80,7 +80,13 @@ final class MapCodec extends Codec {
     }
 
     @Override
+    Codec element() {
+        return item.element();
+    }
+
+    @Override
     void findPersonal(String path, PersonalFields found) {
+        found.addUnmarked(path + ".*");
         item.findPersonal(path + ".*", found);
     }
 

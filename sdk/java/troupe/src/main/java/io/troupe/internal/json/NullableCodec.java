@@ -48,6 +48,11 @@ final class NullableCodec extends Codec {
     }
 
     @Override
+    Codec element() {
+        return inner.element();
+    }
+
+    @Override
     void findPersonal(String path, PersonalFields found) {
         inner.findPersonal(path, found);
     }

@@ -137,7 +137,12 @@ public final class EventModel {
 
     /** Returns the markers of all versions, because events are erased as they are stored. */
     List<ObjectNode> personalFields() {
-        Map<Integer, List<ObjectNode>> byVersion = new TreeMap<>(Map.of(version, PersonalFields.of(codec)));
+        Map<Integer, List<ObjectNode>> byVersion = new TreeMap<>();
+        try {
+            byVersion.put(version, PersonalFields.of(codec));
+        } catch (IllegalArgumentException e) {
+            throw new IllegalArgumentException("event " + name + ": " + e.getMessage(), e);
+        }
         upcasters.forEach((from, method) -> {
             Personal[] given = method.getAnnotation(Upcast.class).personal();
             if (given.length != 1 || !given[0].value().isEmpty()) {
