@@ -13,9 +13,10 @@ import sys
 import tempfile
 import threading
 import unittest
-from dataclasses import dataclass
+from dataclasses import dataclass, make_dataclass
 from datetime import date
-from typing import Annotated
+from typing import Annotated, Any, Literal, Optional, Union
+from unittest import mock
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 import cluster  # noqa: E402
@@ -63,6 +64,34 @@ def aggregate_of(made):
 class InTheKit(unittest.TestCase):
     def rejects(self, why, made):
         self.assertRaisesRegex(TypeError, why, given, aggregate_of(made))
+
+    def check_slip(self, why, hint):
+        thing = aggregate_of(make_dataclass("Made", [("who", str), ("to", hint)]))
+        with mock.patch("troupe._slips.is_strict", False), mock.patch("troupe._slips.warn_once") as warn:
+            given(thing)
+        self.assertEqual(warn.called, bool(why), hint)
+        if why:
+            with mock.patch("troupe._slips.is_strict", True):
+                self.assertRaisesRegex(AssertionError, why, given, thing)
+
+    def test_a_mark_that_reaches_other_values_is_a_slip(self):
+        name = Annotated[str, Personal("customer")]
+        buyer, guest, clerk, shop = (
+            make_dataclass(kind, [("kind", Literal[kind]), ("name", hint)]) for kind, hint in
+            [("Buyer", name), ("Guest", name), ("Clerk", Annotated[str, Personal("employee")]), ("Shop", str)])
+        for hint in (Union[buyer, clerk], Union[buyer, shop], tuple[buyer, shop], tuple[name, str],
+                     tuple[buyer, dict[str, str]], tuple[buyer, Any]):
+            self.check_slip("Made.to.*: another member", hint)
+        for hint in (Union[buyer, guest], Optional[name], tuple[name, ...], tuple[buyer, str], dict[str, name],
+                     Annotated[name, Personal("employee")], Annotated[list[shop], Personal("user", stand_in=[])]):
+            self.check_slip(None, hint)
+
+    def test_a_by_that_skips_an_enclosing_class_is_a_slip(self):
+        street = Annotated[str, Personal("user", by="who")]
+        address = make_dataclass("Address", [("street", street)])
+        for why, hint in ("cannot name to.who", address), ("cannot name to.who", dict[str, street]), (None, street):
+            self.check_slip(why, list[make_dataclass("Recipient", [("who", str), ("address", hint)])])
+        self.check_slip(None, address)
 
     def test_marks_that_would_miss_data_are_rejected(self):
         @dataclass

@@ -6,7 +6,7 @@ import json
 import re
 from collections import abc
 from collections.abc import Iterator, Mapping
-from typing import Annotated, Any, final, get_args, get_origin
+from typing import Annotated, Any, NamedTuple, final, get_args, get_origin
 
 from . import _hints as hints
 from . import _pydantic as pydantic
@@ -48,18 +48,55 @@ def _mark(personal: Personal, path: str, by: str, write: abc.Callable[[Any], str
     return {"field": path, "subject": personal.subject, "by": by, "stand_in": stand_in}
 
 
+class _Place(NamedTuple):
+    """A value in an event, with its own markers. An opaque one may have any fields."""
+
+    path: str
+    marks: tuple[Mark, ...]
+    is_opaque: bool
+
+    def is_wrongly_erased_by(self, mark: Mark) -> bool:
+        own, other = self.path.split("."), mark["field"].split(".")
+        return ((len(own) == len(other) or self.is_opaque and len(own) < len(other))
+                and all(a == b or "*" in (a, b) for a, b in zip(own, other))
+                and {**mark, "field": self.path} not in self.marks)
+
+
 class _Search:
     def __init__(self) -> None:
         self._open: list[type] = []
         self._recursive: set[type] = set()
+        self._places: list[_Place] = []
+        self._scopes: list[tuple[str, dict[str, str]]] = []  # the prefix and the keys of each open class
+        self.slips: list[str] = []
 
-    def in_class(self, cls: Any, prefix: str) -> list[Mark]:
+    def in_event(self, cls: type) -> list[Mark]:
+        marks = self._in_class(cls, "", ())
+        for mark in marks:
+            if any(place.is_wrongly_erased_by(mark) for place in self._places):
+                self.slips.append(f"{mark['field']}: another member of the union or tuple has a value at this path "
+                                  "without the same Personal, which an erasure destroys too; give the fields "
+                                  "different names, or the same marker")
+        return marks
+
+    def _check_by(self, path: str, by: str) -> None:
+        """The node looks for the id beside the marked field and at the top of events, but not in between."""
+        nearest = next((prefix for prefix, keys in reversed(self._scopes) if by in (*keys, *keys.values())), "")
+        if nearest and "." in path[len(nearest):]:
+            self.slips.append(f"{path}: by cannot name {nearest}{by}, so an erasure misses the value; put the id "
+                              "beside it, or mark the whole field beside the id, with a stand_in")
+
+    def _in_class(self, cls: Any, prefix: str, own: tuple[Mark, ...]) -> list[Mark]:
+        is_root = pydantic.is_model(cls) and pydantic.is_root(cls)
+        if prefix and not is_root:
+            self._places.append(_Place(prefix[:-1], own, cls in self._open))
         if cls in self._open:
             self._recursive.add(cls)
             return []
         self._open.append(cls)
         members = members_of(cls)
         keys = {member.name: member.key for member in members}
+        self._scopes.append((prefix, keys))
         marks: list[Mark] = []
         for member in members:
             if pydantic.is_model(cls):
@@ -67,37 +104,43 @@ class _Search:
                 hint = Annotated[(member.hint, *notes)] if notes else member.hint
             else:
                 hint = hints.of_field(cls, member.name, extras=True)
-            path = prefix[:-1] if pydantic.is_model(cls) and pydantic.is_root(cls) else prefix + member.key
-            marks += self._in_hint(hint, path, member.hint, keys)
+            path = prefix[:-1] if is_root else prefix + member.key
+            marks += self._in_hint(hint, path, member.hint, keys, own if is_root else ())
+        self._scopes.pop()
         self._open.pop()
         if marks and cls in self._recursive:
             raise TypeError(f"{cls.__name__} contains itself, so its fields cannot be marked as Personal; mark the "
                             "field that holds it, with a stand_in")
         return marks
 
-    def _in_hint(self, hint: Any, path: str, whole: Any, keys: dict[str, str]) -> Iterator[Mark]:
-        """`whole` is the hint of the value at `path`, which may be a list of `hint`."""
+    def _in_hint(self, hint: Any, path: str, whole: Any, keys: dict[str, str],
+                 own: tuple[Mark, ...] = ()) -> Iterator[Mark]:
+        """`whole` is the hint of the value at `path`, which may be a list of `hint`. `own` marks all of `hint`."""
         for one in hints.choices(hint):
             origin, args = get_origin(one), get_args(one)
             if origin is Annotated:
                 if any(note is Personal for note in args[1:]):
                     raise TypeError(f'{path}: say whose data it is, as in Personal("customer")')
-                for note in args[1:]:
-                    if isinstance(note, Personal):
-                        yield _mark(note, path, keys.get(note.by, note.by),
-                                    Schema(strict=True).codec(whole, path).write)
-                yield from self._in_hint(args[0], path, whole, keys)
+                marks = [_mark(note, path, keys.get(note.by, note.by), Schema(strict=True).codec(whole, path).write)
+                         for note in args[1:] if isinstance(note, Personal)]
+                for mark in marks:
+                    self._check_by(path, mark["by"])
+                    yield mark
+                yield from self._in_hint(args[0], path, whole, keys, (*own, *marks))
             elif origin in (dict, abc.Mapping) and args:
-                if list(self._in_hint(args[0], path, args[0], keys)):
+                if list(_Search()._in_hint(args[0], path, args[0], keys)):
                     raise TypeError(f"{path}: the keys of a dict cannot be Personal; mark the whole field, with "
                                     "stand_in={}")
+                self._places.append(_Place(path, own, False))
                 yield from self._in_hint(args[1], path + ".*", args[1], keys)
             elif origin in (list, tuple, set, frozenset, abc.Sequence):
                 for arg in args:
-                    yield from self._in_hint(arg, path, whole, keys)
+                    yield from self._in_hint(arg, path, whole, keys, own)
             elif isinstance(one, type) and one not in REGISTERED and (
                     dataclasses.is_dataclass(one) or pydantic.is_model(one)):
-                yield from self.in_class(one, path + ".")
+                yield from self._in_class(one, path + ".", own)
+            elif one not in (hints.NONE, ...):
+                self._places.append(_Place(path, own, one in (Any, dict, list)))
 
 
 def marks_of_metadata(keys: Mapping[str, Personal]) -> list[Mark]:
@@ -114,16 +157,19 @@ def check_versions(personal: Mapping[int, Mapping[str, Personal]]) -> None:
         raise TypeError('@event: expected personal={old version: {"field": Personal(...)}}')
 
 
-def marks_of(cls: type, name: str, versions: range, older: Mapping[int, Mapping[str, Personal]]) -> list[Mark]:
-    """The personal fields of an event class, in each of its versions."""
+def marks_of(cls: type, name: str, versions: range, older: Mapping[int, Mapping[str, Personal]],
+             slips: list[str]) -> list[Mark]:
+    """The personal fields of an event class, in each of its versions. Adds the ambiguous ones to `slips`."""
+    search = _Search()
     try:
-        found = {versions[-1]: _Search().in_class(cls, "")}
+        found = {versions[-1]: search.in_event(cls)}
         for version, fields in older.items():
             found[version] = found.get(version, []) + [
                 _mark(one, path, one.by, lambda value: json.dumps(value, separators=(",", ":")))
                 for path, one in fields.items()]
     except TypeError as error:
         raise TypeError(f"{name}: {error}") from None
+    slips += [f"{name}.{slip} (docs/removing.md)" for slip in dict.fromkeys(search.slips)]
     if not any(found.values()):
         return []
     for version in versions:
