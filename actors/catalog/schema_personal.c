@@ -158,6 +158,27 @@ static rt_err personal_check_names(const Troupe__Work__Personal *mark, struct rt
 				 "name without dots, and the stand-in must be shorter than 4 KiB");
 }
 
+/* Checks that the names in a marker's route, if it has one, spell its field. */
+static rt_err personal_check_route(const Troupe__Work__Personal *mark, struct rt_errinfo *info)
+{
+	json_t *steps = json_loads(mark->route, 0, NULL);
+	struct rt_bytes path = rt_bytes_str(mark->field);
+	bool fits = true;
+	for (size_t i = 0; fits && i < json_array_size(steps); i++) {
+		const json_t *step = json_array_get(steps, i);
+		if (json_is_string(step) || json_is_null(step)) {
+			fits = rt_bytes_is(ac_path_take(&path),
+				json_is_null(step) ? "*" : json_string_value(step));
+		} else {
+			fits = !json_is_real(step) && !json_is_boolean(step);
+		}
+	}
+	json_decref(steps);
+	return mark->route[0] == '\0' || (fits && path.size == 0)
+		       ? RT_OK
+		       : rt_errinfo_set(info, RT_E_INVAL, "its route does not lead to it");
+}
+
 /* Checks a marker that declares a metadata key as personal. mark->by is not checked for existence:
  * it may name another metadata key, and those are not declared. */
 static rt_err personal_check_key(Troupe__Work__Personal *mark, struct rt_errinfo *info)
@@ -198,6 +219,7 @@ static rt_err personal_check_mark(
 		return RT_OK;
 	}
 	RT_TRY(personal_check_names(mark, info));
+	RT_TRY(personal_check_route(mark, info));
 	if (!personal_find(personal_event_form(type, index, mark->version),
 		    rt_bytes_str(mark->field), &leaf)) {
 		return rt_errinfo_set(info, RT_E_INVAL, "version %u of the event has no such field",

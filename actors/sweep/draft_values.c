@@ -110,8 +110,12 @@ static bool draft_replace(struct draft_visit *visit, const struct ac_value *valu
 static rt_err draft_search(struct draft_visit *visit, struct ac_fields message,
 	void (*each)(void *arg, const struct ac_value *value))
 {
-	ac_fields_find(message, rt_bytes_str(visit->field),
-		&(struct ac_fields_search){visit->json[0] != '\0', each, visit});
+	const struct ac_fields_search search = {visit->json[0] != '\0', each, visit};
+	if (visit->mark != NULL && visit->mark->route[0] != '\0' && message.descriptor == NULL) {
+		ac_fields_follow(message, visit->mark->route, &search);
+	} else {
+		ac_fields_find(message, rt_bytes_str(visit->field), &search);
+	}
 	return visit->err == RT_OK || strncmp(visit->info->text, "field ", 6) == 0
 		       ? visit->err
 		       : rt_errinfo_wrap(visit->info, RT_E_INVAL, "field %.80s", visit->field);

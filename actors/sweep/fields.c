@@ -135,6 +135,73 @@ static void fields_find_json(
 	}
 }
 
+/* Returns false if a member of the object has a value that the condition does not list for it. */
+static bool fields_meet(struct rt_bytes inside, const json_t *condition)
+{
+	struct pr_buffer name = {0};
+	bool meets = true;
+	for (struct rt_bytes key; meets && (key = fields_take_json(&inside)).size > 0;) {
+		const struct rt_bytes text = fields_take_json(&inside);
+		name.size = 0;
+		fields_unquote(key, &name);
+		pr_buffer_add(&name, "", 1);
+		const json_t *allowed = name.failed ? NULL : json_object_get(condition, name.data);
+		if (allowed != NULL) {
+			json_t *found = json_loadb(
+				(const char *)text.data, text.size, JSON_DECODE_ANY, NULL);
+			meets = false;
+			for (size_t i = 0; !meets && i < json_array_size(allowed); i++) {
+				meets = json_equal(found, json_array_get(allowed, i));
+			}
+			json_decref(found);
+		}
+	}
+	pr_buffer_clear(&name);
+	return meets;
+}
+
+static void fields_follow(struct ac_value value, const json_t *route, size_t at,
+	const struct ac_fields_search *search)
+{
+	struct rt_bytes inside = fields_inside(value.encoded), key;
+	const uint8_t first = value.encoded.size > 0 ? value.encoded.data[0] : 0;
+	for (; json_is_object(json_array_get(route, at)); at++) {
+		if (first != '{' || !fields_meet(inside, json_array_get(route, at))) {
+			return;
+		}
+	}
+	const json_t *step = json_array_get(route, at);
+	if (step == NULL) {
+		fields_find_json(value, rt_bytes_str(""), search);
+	} else if (first == '[' && (json_is_array(step) || json_is_integer(step))) {
+		for (json_int_t i = 0; (value.encoded = fields_take_json(&inside)).size > 0; i++) {
+			if (json_is_array(step) || json_integer_value(step) == i) {
+				fields_follow(value, route, at + 1, search);
+			}
+		}
+	} else if (first == '{' && (json_is_null(step) || json_is_string(step))) {
+		value.parent = (struct ac_fields){.bytes = value.encoded};
+		while ((key = fields_take_json(&inside)).size > 0) {
+			value.encoded = fields_take_json(&inside);
+			if (json_is_null(step) ||
+				fields_key_is(key, rt_bytes_str(json_string_value(step)))) {
+				fields_follow(value, route, at + 1, search);
+			}
+		}
+	}
+}
+
+void ac_fields_follow(
+	struct ac_fields message, const char *route, const struct ac_fields_search *search)
+{
+	json_t *steps = json_loads(route, 0, NULL);
+	if (json_array_size(steps) > 0) {
+		fields_follow((struct ac_value){rt_text_trim(message.bytes), message, NULL, {0}},
+			steps, 0, search);
+	}
+	json_decref(steps);
+}
+
 /* ---- protobuf ---- */
 
 static const ProtobufCFieldDescriptor *fields_named(struct ac_fields message, struct rt_bytes name)

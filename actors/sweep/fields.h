@@ -40,6 +40,9 @@ struct ac_fields_search {
 /* Visits the values in the order of their bytes. Malformed bytes end the search. */
 void ac_fields_find(
 	struct ac_fields message, struct rt_bytes path, const struct ac_fields_search *search);
+/* Like ac_fields_find for JSON, along the `route` of a Personal in work.proto. */
+void ac_fields_follow(
+	struct ac_fields message, const char *route, const struct ac_fields_search *search);
 
 enum ac_value_kind {
 	AC_VALUE_NULL,

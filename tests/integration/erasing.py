@@ -15,7 +15,7 @@ import threading
 import unittest
 from dataclasses import dataclass, make_dataclass
 from datetime import date
-from typing import Annotated, Any, Literal, Optional, Union
+from typing import Annotated, Any, Literal, Union
 from unittest import mock
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
@@ -67,24 +67,9 @@ class InTheKit(unittest.TestCase):
 
     def check_slip(self, why, hint):
         thing = aggregate_of(make_dataclass("Made", [("who", str), ("to", hint)]))
-        with mock.patch("troupe._slips.is_strict", False), mock.patch("troupe._slips.warn_once") as warn:
+        with mock.patch("troupe._slips.is_strict", True), mock.patch("troupe._slips.warn_once") as warn:
             given(thing)
-        self.assertEqual(warn.called, bool(why), hint)
-        if why:
-            with mock.patch("troupe._slips.is_strict", True):
-                self.assertRaisesRegex(AssertionError, why, given, thing)
-
-    def test_a_mark_that_reaches_other_values_is_a_slip(self):
-        name = Annotated[str, Personal("customer")]
-        buyer, guest, clerk, shop = (
-            make_dataclass(kind, [("kind", Literal[kind]), ("name", hint)]) for kind, hint in
-            [("Buyer", name), ("Guest", name), ("Clerk", Annotated[str, Personal("employee")]), ("Shop", str)])
-        for hint in (Union[buyer, clerk], Union[buyer, shop], tuple[buyer, shop], tuple[name, str],
-                     tuple[buyer, dict[str, str]], tuple[buyer, Any]):
-            self.check_slip("Made.to.*: another member", hint)
-        for hint in (Union[buyer, guest], Optional[name], tuple[name, ...], tuple[buyer, str], dict[str, name],
-                     Annotated[name, Personal("employee")], Annotated[list[shop], Personal("user", stand_in=[])]):
-            self.check_slip(None, hint)
+        self.assertRegex(str(warn.call_args), why or "^None$")
 
     def test_a_by_that_skips_an_enclosing_class_is_a_slip(self):
         street = Annotated[str, Personal("user", by="who")]
@@ -185,6 +170,35 @@ class OnOneNode(unittest.TestCase):
         self.node.advance(days=40)
         self.call("sweep", "--now")
         self.assertEqual([one.address for one in self.data(Order, "a")[4:]], [placed.address, "Oak Street 2"])
+
+    def test_only_the_marked_member_of_a_union_or_tuple_changes(self):
+        buyer, clerk, shop = (
+            make_dataclass(kind, [("kind", Literal[kind]), ("id", str), ("name", hint)]) for kind, hint in
+            [("Buyer", Annotated[str, Personal("customer", by="id")]),
+             ("Clerk", Annotated[str, Personal("employee", by="id", stand_in="gone")]), ("Shop", str)])
+        met = make_dataclass("Met", [("all", dict[str, Union[buyer, clerk, shop]]),
+                                     ("pairs", list[tuple[Any, buyer]])])
+        people = {"a": buyer("Buyer", "1", "Ann"), "b": clerk("Clerk", "1", "Bob"), "c": shop("Shop", "1", "Cups")}
+
+        class Meeting(Aggregate):
+            @command
+            def hold(self) -> met:
+                return met(people, [({"id": "1", "name": "Hats"}, people["a"])] * 2)
+
+            def evolve(self, event: met) -> None:
+                pass
+
+        def names():
+            found, = self.data(Meeting, "m")
+            return " ".join([*(one.name for one in found.all.values()),
+                             *(f"{first['name']} {second.name}" for first, second in found.pairs)])
+
+        self.start(types=[Meeting])
+        self.client.send("m", Meeting.hold())
+        self.erase("employee/1")
+        self.assertEqual(names(), "Ann gone Cups Hats Ann Hats Ann")
+        self.erase("customer/1")
+        self.assertRegex(names(), r"^(erased\S+) gone Cups Hats \1 Hats \1$")
 
     def test_no_two_entities_get_the_same_stand_in(self):
         self.start()

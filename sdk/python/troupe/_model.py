@@ -116,8 +116,7 @@ class EventType:
         self.version = options.version
         self.oldest = options.version - len(options.upcast)
         self.upcast = options.upcast
-        self.slips: list[str] = []
-        self.personal = marks_of(cls, self.name, range(self.oldest, self.version + 1), options.personal, self.slips)
+        self.personal = marks_of(cls, self.name, range(self.oldest, self.version + 1), options.personal)
         self.tags = options.tags
         self.tags_of = options.tags if callable(options.tags) else None
         # An Event of work.proto, up to its payload.
@@ -231,7 +230,6 @@ class Model:
                 review.slips.append(f"{where}: {type(default).__name__} as a default has no effect; write limits as "
                                     "Annotated[int, Field(gt=0)], and give a plain default")
         for kind in self.events.values():
-            review.slips += kind.slips
             for base in kind.cls.__mro__[1:] if "_troupe_event" not in vars(kind.cls) else ():
                 if base not in self.by_class and vars(base).get("_troupe_event", EventOptions()).version > 1:
                     review.slips.append(f"{kind.name} inherits only the tags of {base.__name__}, not its version and "

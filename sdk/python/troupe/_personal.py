@@ -1,6 +1,7 @@
 """Defines `Personal`, and finds the fields of events that it marks (docs/removing.md)."""
 from __future__ import annotations
 
+import contextlib
 import dataclasses
 import json
 import re
@@ -10,7 +11,8 @@ from typing import Annotated, Any, NamedTuple, final, get_args, get_origin
 
 from . import _hints as hints
 from . import _pydantic as pydantic
-from ._codec import Schema, members_of
+from . import _slips as slips
+from ._codec import Schema, _tags, members_of
 from ._custom import REGISTERED
 
 Mark = dict[str, Any]  # a Personal of work.proto
@@ -68,23 +70,31 @@ class _Search:
         self._recursive: set[type] = set()
         self._places: list[_Place] = []
         self._scopes: list[tuple[str, dict[str, str]]] = []  # the prefix and the keys of each open class
-        self.slips: list[str] = []
+        self._steps: list[Any] = []
+        self._routes: list[tuple[Mark, list[Any]]] = []
 
     def in_event(self, cls: type) -> list[Mark]:
+        """A marker gets its route only if its path reaches other values too, since older nodes reject routes."""
         marks = self._in_class(cls, "", ())
-        for mark in marks:
-            if any(place.is_wrongly_erased_by(mark) for place in self._places):
-                self.slips.append(f"{mark['field']}: another member of the union or tuple has a value at this path "
-                                  "without the same Personal, which an erasure destroys too; give the fields "
-                                  "different names, or the same marker")
+        for mark, route in [(mark, route) for mark, route in self._routes
+                            if any(place.is_wrongly_erased_by(mark) for place in self._places)]:
+            while mark["stand_in"] and isinstance(route[-1], (int, list)):  # A stand-in replaces the whole list.
+                route.pop()
+            mark["route"] = json.dumps(route)
         return marks
+
+    @contextlib.contextmanager
+    def _within(self, *steps: Any) -> Iterator[None]:
+        outer, self._steps = self._steps, [*self._steps, *steps]
+        yield
+        self._steps = outer
 
     def _check_by(self, path: str, by: str) -> None:
         """The node looks for the id beside the marked field and at the top of events, but not in between."""
         nearest = next((prefix for prefix, keys in reversed(self._scopes) if by in (*keys, *keys.values())), "")
         if nearest and "." in path[len(nearest):]:
-            self.slips.append(f"{path}: by cannot name {nearest}{by}, so an erasure misses the value; put the id "
-                              "beside it, or mark the whole field beside the id, with a stand_in")
+            slips.warn_once(f"{self._open[0].__name__}.{path}: by cannot name {nearest}{by}, so an erasure misses the "
+                            "value; put the id beside it, or mark the whole field beside the id, with a stand_in")
 
     def _in_class(self, cls: Any, prefix: str, own: tuple[Mark, ...]) -> list[Mark]:
         is_root = pydantic.is_model(cls) and pydantic.is_root(cls)
@@ -97,6 +107,7 @@ class _Search:
         members = members_of(cls)
         keys = {member.name: member.key for member in members}
         self._scopes.append((prefix, keys))
+        condition = {member.key: [value for _, value in tags] for member in members if (tags := _tags(member))}
         marks: list[Mark] = []
         for member in members:
             if pydantic.is_model(cls):
@@ -105,7 +116,8 @@ class _Search:
             else:
                 hint = hints.of_field(cls, member.name, extras=True)
             path = prefix[:-1] if is_root else prefix + member.key
-            marks += self._in_hint(hint, path, member.hint, keys, own if is_root else ())
+            with self._within(*() if is_root else (condition, member.key)):
+                marks += self._in_hint(hint, path, member.hint, keys, own if is_root else ())
         self._scopes.pop()
         self._open.pop()
         if marks and cls in self._recursive:
@@ -125,6 +137,7 @@ class _Search:
                          for note in args[1:] if isinstance(note, Personal)]
                 for mark in marks:
                     self._check_by(path, mark["by"])
+                    self._routes.append((mark, [step for step in self._steps if step != {}]))
                     yield mark
                 yield from self._in_hint(args[0], path, whole, keys, (*own, *marks))
             elif origin in (dict, abc.Mapping) and args:
@@ -132,10 +145,12 @@ class _Search:
                     raise TypeError(f"{path}: the keys of a dict cannot be Personal; mark the whole field, with "
                                     "stand_in={}")
                 self._places.append(_Place(path, own, False))
-                yield from self._in_hint(args[1], path + ".*", args[1], keys)
+                with self._within(None):
+                    yield from self._in_hint(args[1], path + ".*", args[1], keys)
             elif origin in (list, tuple, set, frozenset, abc.Sequence):
-                for arg in args:
-                    yield from self._in_hint(arg, path, whole, keys, own)
+                for index, arg in enumerate(args):
+                    with self._within(index if origin is tuple and ... not in args else []):
+                        yield from self._in_hint(arg, path, whole, keys, own)
             elif isinstance(one, type) and one not in REGISTERED and (
                     dataclasses.is_dataclass(one) or pydantic.is_model(one)):
                 yield from self._in_class(one, path + ".", own)
@@ -157,19 +172,16 @@ def check_versions(personal: Mapping[int, Mapping[str, Personal]]) -> None:
         raise TypeError('@event: expected personal={old version: {"field": Personal(...)}}')
 
 
-def marks_of(cls: type, name: str, versions: range, older: Mapping[int, Mapping[str, Personal]],
-             slips: list[str]) -> list[Mark]:
-    """The personal fields of an event class, in each of its versions. Adds the ambiguous ones to `slips`."""
-    search = _Search()
+def marks_of(cls: type, name: str, versions: range, older: Mapping[int, Mapping[str, Personal]]) -> list[Mark]:
+    """The personal fields of an event class, in each of its versions."""
     try:
-        found = {versions[-1]: search.in_event(cls)}
+        found = {versions[-1]: _Search().in_event(cls)}
         for version, fields in older.items():
             found[version] = found.get(version, []) + [
                 _mark(one, path, one.by, lambda value: json.dumps(value, separators=(",", ":")))
                 for path, one in fields.items()]
     except TypeError as error:
         raise TypeError(f"{name}: {error}") from None
-    slips += [f"{name}.{slip} (docs/removing.md)" for slip in dict.fromkeys(search.slips)]
     if not any(found.values()):
         return []
     for version in versions:

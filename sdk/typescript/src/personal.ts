@@ -1,6 +1,6 @@
 // The personal fields of events, which `troupe erase` replaces (docs/removing.md).
+import { standardError } from "./log.js";
 import { type Form, UNION_TAG, show } from "./schema.js";
-import { slip } from "./slips.js";
 
 /** Says whose personal data a field of an event is. */
 export interface Personal {
@@ -43,16 +43,17 @@ function routesOf(form: Form, path: string[]): Form[][] {
     .map((route) => [form, ...route]);
 }
 
+/** Only warns, even in strict mode, since the tests of existing programs have to keep passing. */
 function checkRoutes(where: string, routes: Form[][], by: unknown, everyMember: unknown): void {
   if (routes.length > 1 && everyMember !== true)
-    slip(
+    standardError.warn(
       `${where}: several members of a union or tuple have this personal field, and an erasure destroys it in all; ` +
         "give the fields different names, or confirm it with everyMember: true (docs/removing.md)",
     );
   // The node looks for the id beside the marked field and at the top of events, but not in between.
   const hasId = (form: Form) => form.kind === "object" && Object.keys(form.fields).some((key) => key === by);
   if (routes.some((route) => route.slice(1, -1).some(hasId) && !hasId(route[route.length - 1])))
-    slip(
+    standardError.warn(
       `${where}: by cannot name the field ${show(by)} of an enclosing object, so an erasure misses the value; ` +
         "put the id beside it, or mark the whole field beside the id, with a standIn (docs/removing.md)",
     );

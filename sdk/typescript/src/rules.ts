@@ -254,7 +254,7 @@ export class Rules {
     });
     this.snapshotVersion = definition.snapshotVersion ?? 1;
     this.personal = about(`aggregate "${name}": personal`, () =>
-      collecting(this.slips, () => marksOf(definition.personal ?? {}, (event) => this.events.find(event))),
+      marksOf(definition.personal ?? {}, (event) => this.events.find(event)),
     );
     for (const [field, { form }] of Object.entries(this.state.fields ?? {})) {
       if (!form.optional)

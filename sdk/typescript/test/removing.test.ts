@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { test } from "node:test";
 import Database from "better-sqlite3";
-import { NotFound, aggregate, part, projection, refuse, sqlite, strict, t, unique, versions } from "troupe";
+import { NotFound, aggregate, part, projection, refuse, sqlite, t, unique, versions } from "troupe";
 import { given, project, startNode } from "troupe/testing";
 
 const meter = aggregate("meter", {
@@ -90,7 +90,7 @@ void test("personal fields that would miss data are rejected", () => {
   assert.throws(() => card({ Signed: { 1: {}, 2: { name: { ...name, standin: "" } } } }), /no option "standin"/);
 });
 
-void test("an ambiguous personal field fails only in strict mode", () => {
+void test("an ambiguous personal field gets a warning", () => {
   const pay = t.union("kind", { card: { no: t.string, holder: t.string }, voucher: { no: t.string } });
   const to = t.array(t.object({ who: t.string, name: t.string, address: t.object({ street: t.string }) }));
   const gift = (path: string, more = {}) =>
@@ -104,17 +104,18 @@ void test("an ambiguous personal field fails only in strict mode", () => {
         personal: { Sent: { [path]: { subject: "user", by: "who", ...more } } },
       }),
     );
-  strict();
+  const said: string[] = [];
+  const write = process.stderr.write.bind(process.stderr);
+  process.stderr.write = (line: string) => said.push(line) > 0;
   try {
-    assert.throws(() => gift("pay.no"), /Sent.pay.no: several members/);
-    assert.throws(() => gift("to.address.street"), /by cannot name the field "who"/);
     gift("pay.no", { everyMember: true });
-    for (const path of ["pay.holder", "to.name"]) gift(path);
-    strict(false);
-    for (const path of ["pay.no", "to.address.street"]) gift(path);
+    for (const path of ["pay.holder", "to.name", "pay.no", "to.address.street"]) gift(path);
   } finally {
-    strict();
+    process.stderr.write = write;
   }
+  assert.equal(said.length, 2);
+  assert.match(said[0], /Sent.pay.no: several members/);
+  assert.match(said[1], /by cannot name the field "who"/);
 });
 
 void test("a node erases a person, and tells the projection", async () => {
