@@ -31,6 +31,7 @@ from removing import places_in, rows  # noqa: E402
 from safe import SafeNode  # noqa: E402
 from troupe import (Aggregate, Changed, Client, Error, Gone, Personal, Worker, command, event, process,  # noqa: E402
                     subscription)
+from troupe._model import MODELS  # noqa: E402
 from troupe.testing import TestNode, given, project  # noqa: E402
 
 STAND_IN = r"^erased-\d+-\d+$"
@@ -193,8 +194,11 @@ class OnOneNode(unittest.TestCase):
             return " ".join([*(one.name for one in found.all.values()),
                              *(f"{first['name']} {second.name}" for first, second in found.pairs)])
 
-        self.start(types=[Meeting])
-        self.client.send("m", Meeting.hold())
+        self.start(types=[])
+        with mock.patch("troupe._personal._Place.is_wrongly_erased_by", return_value=False), self.worker(Meeting):
+            self.client.send("m", Meeting.hold())  # as a package before 0.23.0 declares it
+        del MODELS[Meeting]
+        self.enterContext(self.worker(Meeting))
         self.erase("employee/1")
         self.assertEqual(names(), "Ann gone Cups Hats Ann Hats Ann")
         self.erase("customer/1")
