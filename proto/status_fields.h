@@ -48,10 +48,10 @@ struct pr_status_fields {
 		refusedConnections, sendFailures;
 	/* Fields inside the status's JSON members "catalog", "sessions" and "workerTypes" */
 	char bytes, bytesMax, types, typesMax, usedPercent, fullest, memoryBytes, releases,
-		connectedMs, entities, turns, unfit, lastUnfit, withoutWorkerMs, waitingCalls,
-		queuedCalls, oldestQueuedMs, busyPercent, unservedCalls, lastUnservedAgoMs,
-		lastUnserved, defects, lastDefect, differences, lastDifferenceAgoMs, lastDifference,
-		retirements, release, label, code, firstSeenMs;
+		connectedMs, forwardedBy, entities, turns, unfit, lastUnfit, withoutWorkerMs,
+		waitingCalls, queuedCalls, oldestQueuedMs, busyPercent, unservedCalls,
+		lastUnservedAgoMs, lastUnserved, defects, lastDefect, differences,
+		lastDifferenceAgoMs, lastDifference, retirements, release, label, code, firstSeenMs;
 	/* threads */
 	char entityBytes, commands, queries, refused, repeated, events, recoveries, takenOver,
 		cachedLoads, cachedStates, stateCacheBytes, passivated, snapshots, idLookups,

@@ -28,7 +28,7 @@ enum ac_server {
 	AC_BY_LISTENER,    /* the RPC or HTTP server that received the call */
 	AC_BY_NODE,        /* the node that received the call, which may ask other nodes */
 	AC_BY_FEED,        /* the contacted node, from the events of all shards */
-	AC_BY_SESSION,     /* the node that received the call, as part of a worker's session */
+	AC_BY_SESSION,     /* the node that a worker's connection leads to, directly or forwarded */
 	AC_BY_VIEWS,       /* the daemon of a node that keeps views, or receives webhooks */
 	AC_BY_ENTITY,      /* the entity, at the leader of its shard */
 	AC_BY_TOGETHER,    /* that leader's transactions */

@@ -65,13 +65,26 @@ uint32_t ac_session_leniency(const struct ac_session *session)
 	return session->leniency;
 }
 
-void ac_sessions_hung_up(struct ac_sessions *sessions, uint64_t connection)
+void ac_sessions_hung_up(struct ac_sessions *sessions, struct ac_connection connection)
 {
 	uv_mutex_lock(&sessions->mutex);
 	struct ac_session *session, *next;
 	TAILQ_FOREACH_SAFE (session, &sessions->all, place, next) {
-		if (session->connection == connection) {
+		if (session->connection.forwarder == connection.forwarder &&
+			session->connection.id == connection.id) {
 			ac_session_end(session, true, "its connection was closed");
+		}
+	}
+	ac_sessions_unlock(sessions);
+}
+
+void ac_sessions_forwarder_lost(struct ac_sessions *sessions, uint64_t forwarder)
+{
+	uv_mutex_lock(&sessions->mutex);
+	struct ac_session *session, *next;
+	TAILQ_FOREACH_SAFE (session, &sessions->all, place, next) {
+		if (session->connection.forwarder == forwarder) {
+			ac_session_end(session, false, "the node that forwarded its calls is gone");
 		}
 	}
 	ac_sessions_unlock(sessions);
@@ -283,6 +296,7 @@ static void session_status(const struct ac_session *session, struct pr_buffer *o
 	}
 	pr_buffer_str(out, "}");
 	pr_json_uint(out, PR_FIELD(connectedMs), rt_clock_now_ms() - session->begun_ms);
+	pr_json_uint(out, PR_FIELD(forwardedBy), session->connection.forwarder);
 	pr_json_uint(out, PR_FIELD(entities), session->assignments);
 	pr_json_uint(out, PR_FIELD(turns), session->turns);
 	pr_json_uint(out, PR_FIELD(busyPercent), ac_busy_percent(session->busy_share));

@@ -64,8 +64,15 @@ void ac_sessions_stop(struct ac_sessions *sessions);
 /* Call it after all threads have stopped; does nothing if `sessions` is NULL. */
 void ac_sessions_free(struct ac_sessions *sessions);
 
+/* Identifies a worker's connection in the cluster. */
+struct ac_connection {
+	uint64_t forwarder; /* the node that has the connection; 0 for this node */
+	uint64_t id;        /* unique within that node's process, and never 0 */
+};
+
 struct ac_session_options {
-	uint64_t id, connection;
+	uint64_t id;
+	struct ac_connection connection;
 	const char *name;
 	struct rt_bytes by; /* name of the worker's token; empty if it has none */
 	uint32_t patience_ms;
@@ -85,7 +92,10 @@ RT_NODISCARD rt_err ac_sessions_add(struct ac_sessions *sessions,
  * call->done runs exactly once, on any thread, possibly before the function returns. */
 void ac_sessions_work(struct ac_sessions *sessions, struct ac_call *call);
 void ac_sessions_bye(struct ac_sessions *sessions, struct ac_call *call);
-void ac_sessions_hung_up(struct ac_sessions *sessions, uint64_t connection);
+/* Ends the sessions of a connection that has closed. Their turns may have crashed the worker. */
+void ac_sessions_hung_up(struct ac_sessions *sessions, struct ac_connection connection);
+/* Ends the sessions that the node `forwarder` has forwarded, without blaming their turns. */
+void ac_sessions_forwarder_lost(struct ac_sessions *sessions, uint64_t forwarder);
 /* Sets the list of nodes that workers are told about. `packed` is a Turns message in which only
  * `nodes` is set; it is copied. */
 void ac_sessions_set_nodes(struct ac_sessions *sessions, struct rt_bytes packed);

@@ -41,7 +41,8 @@ struct ac_batch {
 struct ac_session {
 	struct ac_sessions *sessions;
 	TAILQ_ENTRY(ac_session) place;
-	uint64_t id, connection;
+	uint64_t id;
+	struct ac_connection connection;
 	char *name;
 	struct rt_bytes by; /* name of the worker's token; empty if it has none */
 	uint32_t patience_ms, leniency;

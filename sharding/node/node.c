@@ -259,6 +259,18 @@ uint64_t sh_node_replica_bytes(uint32_t shard_count)
 	return usual < rt_budget(RT_BUDGET_REPLICAS) ? usual : rt_budget(RT_BUDGET_REPLICAS);
 }
 
+static struct ac_consumers_options node_consumers_options(struct sh_node *node)
+{
+	return (struct ac_consumers_options){.registry = node->registry,
+		.shard_count = node->shard_count,
+		.cluster = node->self.cluster,
+		.copied_ms = node->copied_ms,
+		.seed = sh_node_random(),
+		.load = &node->consumers_load,
+		.submit = sh_node_submit_for,
+		.arg = node};
+}
+
 static rt_err open_regions(struct sh_node *node, struct rt_errinfo *info)
 {
 	const struct sh_node_options *o = &node->options;
@@ -294,14 +306,7 @@ static rt_err open_regions(struct sh_node *node, struct rt_errinfo *info)
 			.tails = node->tails,
 			.processes = node->processes[i],
 			.runs = node->runs[i],
-			.consumers = {.registry = node->registry,
-				.shard_count = node->shard_count,
-				.cluster = node->self.cluster,
-				.copied_ms = node->copied_ms,
-				.seed = sh_node_random(),
-				.load = &node->consumers_load,
-				.submit = sh_node_submit_for,
-				.arg = node},
+			.consumers = node_consumers_options(node),
 			.node = node->self.node,
 			.founder = node->self.founder,
 			.is_refilling = sh_refill_reason(node)[0] != '\0',
@@ -317,6 +322,8 @@ static rt_err open_regions(struct sh_node *node, struct rt_errinfo *info)
 			.progressed = node_progressed,
 			.to_thread = to_thread,
 			.feed = i == 0 ? feed_frame : NULL,
+			.work = sh_node_serve_work,
+			.work_lost = i == 0 ? sh_node_forwarder_lost : NULL,
 			.drain = node->membership.peers == NULL ? NULL : drain_peers,
 			.table = sh_node_take_table,
 			.members = sh_node_take_members,
@@ -496,6 +503,7 @@ static void end_polls(struct sh_node *node, struct sh_region *region)
 	if (region == node->regions[0]) {
 		sh_feed_stop(node->feed);
 		ac_sessions_stop(node->sessions);
+		sh_node_stop_forwarding(node);
 		sh_usage_stop(node->usage);
 	}
 	ac_processes_stop(node->processes[rt_thread_index(sh_region_host(region)->thread)]);

@@ -183,11 +183,17 @@ bool sh_node_has_data(const char *dir);
  * once: on a shard thread, or at once on the calling thread if the node rejects the call (BUSY,
  * BAD_REQUEST, NOT_FOUND). */
 void sh_node_submit(struct sh_node *node, struct ac_call *chain);
+/* The node's state for one client's connection. It is zeroed until the first call of KIND_WORK. */
+struct sh_work_connection {
+	uint64_t id;
+	uint64_t node; /* the node that serves the connection's sessions */
+};
 /* sh_node_work handles a worker's call of KIND_WORK (docs/workers.md); the call's `done` runs
  * exactly once, on any thread. sh_node_hung_up ends the workers' sessions on a connection that has
- * closed. Neither may be called during or after sh_node_close. */
-void sh_node_work(struct sh_node *node, struct ac_call *call, uint64_t connection);
-void sh_node_hung_up(struct sh_node *node, uint64_t connection);
+ * closed. Call both on the connection's thread, and neither during or after sh_node_close. */
+void sh_node_work(
+	struct sh_node *node, struct ac_call *call, struct sh_work_connection *connection);
+void sh_node_hung_up(struct sh_node *node, const struct sh_work_connection *connection);
 
 /* Overwrites out with the node's status as a JSON object: store, shards, entities, scheduler and
  * quarantined entities. Waits for each shard thread in turn, so it must not be called on a shard

@@ -228,6 +228,11 @@ bool sh_node_has_file(const char *dir, const char *name);
 void sh_node_unlisten(struct sh_node *node);
 
 /* ---- services/work.c ---- */
+/* Implement `work` and `work_lost` of struct sh_region_options. */
+void sh_node_serve_work(void *node, struct ac_call *call, uint64_t forwarder);
+void sh_node_forwarder_lost(void *node, uint64_t forwarder);
+/* Tells the other nodes that this node forwards no more calls of workers. */
+void sh_node_stop_forwarding(struct sh_node *node);
 /* Gives the workers' sessions the current list of nodes. */
 void sh_node_tell_workers(struct sh_node *node, const Troupe__Cluster__ClusterState *state);
 

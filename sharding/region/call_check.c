@@ -22,7 +22,9 @@ void sh_region_place(struct ac_call *call, uint32_t shard_count)
 	uint8_t at[PS_PID_MAX];
 	struct rt_bytes pid = ac_call_pid(call, at);
 	call->hash = rt_hash(pid.data, pid.size);
-	if (server == AC_BY_CONSUMERS) {
+	if (call->in.kind == TROUPE__KIND__KIND_WORK) {
+		call->shard = 0; /* see sh_work_address */
+	} else if (server == AC_BY_CONSUMERS) {
 		call->shard = ac_consumers_group_of(&call->in, shard_count);
 	} else if (server == AC_BY_INLETS) {
 		call->shard = AC_INLETS_SHARD;

@@ -253,7 +253,9 @@ static bool calls_take_anywhere(struct sh_group *group, struct ac_call *call)
 void sh_calls_route(struct sh_region *region, struct ac_call *call)
 {
 	struct sh_group *group = sh_region_group(region, call->shard);
-	if (sh_region_is_dropped(region)) {
+	if (call->in.kind == TROUPE__KIND__KIND_WORK) {
+		sh_forwards_send_work(group, call);
+	} else if (sh_region_is_dropped(region)) {
 		/* The region has stopped its shards, so the shard fails the call and says why. */
 		ac_shard_call(&group->shard, call);
 	} else if (ac_request_is_void(call)) {
@@ -287,7 +289,11 @@ void sh_region_call(struct sh_region *region, struct ac_call *call)
 	call->firing = NULL;
 	call->part = NULL;
 	call->held_until_ms = 0;
-	sh_unknown_types_admit(region, call);
+	if (call->in.kind == TROUPE__KIND__KIND_WORK) {
+		sh_calls_route(region, call);
+	} else {
+		sh_unknown_types_admit(region, call);
+	}
 }
 
 void sh_calls_again(struct sh_region *region, struct ac_call *call)

@@ -1,5 +1,5 @@
-/* forwarding.c - forwards calls to the node that leads their shard, and matches the responses to
- * the calls. */
+/* forwarding.c - forwards calls to the node that leads their shard, or that has their worker's
+ * session, and matches the responses to the calls. */
 #include <stdlib.h>
 
 #include "proto/troupe.pb-c.h"
@@ -13,6 +13,8 @@
 #define FORWARDS_MAX 65536u
 /* Redirects that a call follows at once; limited, since two nodes may name each other as leader. */
 #define MOVES_MAX    2u
+/* The limit of a response in pieces; a batch of turns with the largest snapshot has a quarter. */
+#define PIECES_BYTES (64u * 1024u * 1024u)
 
 /* The id of a forwarded call packs the thread, the table index and the entry's reuse counter
  * (`generation`), so that the response finds its call. */
@@ -101,6 +103,29 @@ void sh_forwards_send(struct sh_group *group, struct ac_call *call, uint64_t nod
 	sh_calls_sweep_soon(region);
 }
 
+static void forwards_fail_work(struct sh_region *region, struct ac_call *call, const char *why)
+{
+	ac_call_rewind(call);
+	ac_call_fail_retry(call, TROUPE__CODE__CODE_UNAVAILABLE, SH_BUSY_MS,
+		"node %llu cannot forward this worker's calls to node %llu: %s",
+		(unsigned long long)region->options.node, (unsigned long long)sh_work_node(call),
+		why);
+	sh_calls_answer(region, call);
+}
+
+void sh_forwards_send_work(struct sh_group *group, struct ac_call *call)
+{
+	struct sh_region *region = group->region;
+	const struct sh_wire *wire = region->options.wire;
+	if (region->life >= SH_CLOSING) {
+		forwards_fail_work(region, call, "the node is shutting down");
+	} else if (wire == NULL || !wire->up(wire->arg, sh_work_node(call))) {
+		forwards_fail_work(region, call, "the nodes are not connected");
+	} else {
+		sh_forwards_send(group, call, sh_work_node(call));
+	}
+}
+
 /* Handles a frame of forwarded calls that could not be sent to `node`. No node has run those calls,
  * so they are queued to be routed again. */
 void sh_forwards_lost(struct sh_region *region, uint64_t node)
@@ -120,6 +145,11 @@ static void forwards_give_up(
 	struct sh_region *region, uint32_t place, uint32_t code, const char *why)
 {
 	struct ac_call *call = forwards_take(&region->forwards, place);
+	if (call->in.kind == TROUPE__KIND__KIND_WORK) {
+		forwards_fail_work(
+			region, call, region->life >= SH_CLOSING ? why : "no response came");
+		return;
+	}
 	if (sh_calls_is_read(call) && code == TROUPE__CODE__CODE_UNKNOWN) {
 		sh_calls_hold(sh_region_group(region, call->shard), call);
 		return;
@@ -167,33 +197,53 @@ static void forwards_moved(struct sh_region *region, struct ac_call *call, uint6
 	}
 }
 
-/* Returns NULL for a late response, whose call has already been completed. */
-static struct ac_call *forwards_find(struct sh_region *region, uint64_t from, uint64_t call_id)
+/* Appends a piece to the response to a worker's call, and completes the call at the last piece. */
+static void forwards_take_piece(
+	struct sh_region *region, uint32_t place, const struct pr_answer *got)
+{
+	struct ac_call *call = region->forwards.slots[place].call;
+	const size_t had = call->out.payload.size, size = had + got->payload.size;
+	if (got->offset != had || size > PIECES_BYTES) {
+		forwards_fail_work(region, forwards_take(&region->forwards, place),
+			"a part of the response was lost");
+		return;
+	}
+	call->heap = RT_MUST(realloc(call->heap, size + 1));
+	rt_bytes_put(call->heap + had, got->payload);
+	call->out.payload = rt_bytes_of(call->heap, size);
+	if (got->code != SH_CODE_PIECE) {
+		sh_calls_answer(region, forwards_take(&region->forwards, place));
+	}
+}
+
+static void forwards_answer(struct sh_region *region, uint64_t from, const struct pr_answer *got)
 {
 	struct sh_forwards *forwards = &region->forwards;
-	uint32_t place = (uint32_t)(call_id >> ID_THREAD_BITS) & ((1u << ID_PLACE_BITS) - 1);
+	uint32_t place = (uint32_t)(got->call_id >> ID_THREAD_BITS) & ((1u << ID_PLACE_BITS) - 1);
 	if (place >= forwards->cap || forwards->slots[place].call == NULL ||
-		forwards->slots[place].node != from || forwards_id(region, place) != call_id) {
-		return NULL;
+		forwards->slots[place].node != from || forwards_id(region, place) != got->call_id) {
+		return; /* The response is late, and its call has already been completed. */
 	}
-	return forwards_take(forwards, place);
+	if (forwards->slots[place].call->in.kind == TROUPE__KIND__KIND_WORK &&
+		(got->code == SH_CODE_PIECE || got->code == TROUPE__CODE__CODE_OK)) {
+		forwards_take_piece(region, place, got);
+		return;
+	}
+	struct ac_call *call = forwards_take(forwards, place);
+	if (got->code == SH_CODE_MOVED) {
+		forwards_moved(region, call, from, got);
+	} else {
+		forwards_copy_answer(call, got);
+		sh_unknown_types_answered(region, call, from);
+		sh_calls_answer(region, call);
+	}
 }
 
 void sh_forwards_answers(struct sh_region *region, uint64_t from, struct rt_bytes answers)
 {
 	struct pr_answer got;
 	while (pr_answers_next(&answers, &got) == 1) {
-		struct ac_call *call = forwards_find(region, from, got.call_id);
-		if (call == NULL) {
-			continue;
-		}
-		if (got.code == SH_CODE_MOVED) {
-			forwards_moved(region, call, from, &got);
-		} else {
-			forwards_copy_answer(call, &got);
-			sh_unknown_types_answered(region, call, from);
-			sh_calls_answer(region, call);
-		}
+		forwards_answer(region, from, &got);
 	}
 }
 
@@ -221,15 +271,19 @@ void sh_forwards_sweep(struct sh_region *region, uint64_t now_ms)
 	}
 }
 
+static bool forwards_is_poll(const struct ac_call *call)
+{
+	const enum ac_server server = ac_call_server(call);
+	return call->in.kind == TROUPE__KIND__KIND_WORK ||
+	       (sh_calls_is_read(call) && (server == AC_BY_TIMERS || server == AC_BY_RUNS ||
+						  server == AC_BY_CONSUMERS));
+}
+
 void sh_forwards_end_polls(struct sh_region *region)
 {
 	for (uint32_t i = 0; i < region->forwards.cap; i++) {
 		const struct ac_call *call = region->forwards.slots[i].call;
-		if (call != NULL &&
-			(ac_call_server(call) == AC_BY_TIMERS ||
-				ac_call_server(call) == AC_BY_RUNS ||
-				ac_call_server(call) == AC_BY_CONSUMERS) &&
-			sh_calls_is_read(call)) {
+		if (call != NULL && forwards_is_poll(call)) {
 			forwards_give_up(region, i, TROUPE__CODE__CODE_UNAVAILABLE,
 				"the node is shutting down");
 		}

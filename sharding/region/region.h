@@ -98,6 +98,12 @@ struct sh_region_options {
 	/* Delivers a feed frame from another node; an empty frame means that the node became
 	 * unreachable. Set only for the region of thread 0, and NULL if there are no feeds. */
 	void (*feed)(void *arg, uint64_t node, struct rt_bytes frame);
+	/* Serves a worker's call that the node `forwarder` has forwarded. The call's `done` runs
+	 * once, on any thread. NULL if there are no workers. */
+	void (*work)(void *arg, struct ac_call *call, uint64_t forwarder);
+	/* Reports that a node which may have forwarded such calls is unreachable or stopping. Set
+	 * only for the region of thread 0. */
+	void (*work_lost)(void *arg, uint64_t forwarder);
 	/* `table` delivers the state of a newer cluster table. `members` delivers a newer state
 	 * that another node gossiped, of which only the members may be used. The state is borrowed
 	 * for the call. Only the region of thread 0 calls them. */
@@ -131,6 +137,23 @@ void sh_region_start(struct sh_region *region, void (*done)(void *arg), void *ar
  * (sh_region_address). The call is always completed through host.answered, possibly before this
  * function returns. */
 void sh_region_call(struct sh_region *region, struct ac_call *call);
+/* A worker's call that is forwarded to another node has no entity. So it travels as a call for
+ * shard 0, which keeps the calls of a connection in order, and two fields of entities' calls carry
+ * the node that is to serve it and the id of the worker's connection. */
+static inline void sh_work_address(struct ac_call *call, uint64_t node, uint64_t connection)
+{
+	call->shard = 0;
+	call->in.expected = node;
+	call->in.after = connection;
+}
+static inline uint64_t sh_work_node(const struct ac_call *call)
+{
+	return call->in.expected;
+}
+static inline uint64_t sh_work_connection_id(const struct ac_call *call)
+{
+	return call->in.after;
+}
 /* Validates the names and sizes in a call. Returns false, with the error set as the call's
  * response, if one is invalid. Does not check that the type exists; the region does that later. */
 bool sh_calls_check(const struct ac_registry *registry, uint32_t shard_count, struct ac_call *call);

@@ -32,6 +32,9 @@
 /* A response code for a redirect, used only between nodes. The call was not run; out.node is the
  * shard's leader, and out.seq is that leader's Raft term. */
 #define SH_CODE_MOVED   64u
+/* Between nodes, the response to a worker's call comes in pieces, because a turn's snapshot may
+ * exceed a frame. All but the last have this code, and out.offset is each one's place. */
+#define SH_CODE_PIECE   65u
 
 struct sh_group;
 struct sh_region;
@@ -82,13 +85,15 @@ void sh_calls_sweep_soon(struct sh_region *region);
 /* Fails all held and forwarded calls with the reason `why`. */
 void sh_calls_end(struct sh_region *region, const char *why);
 
-/* ---- forwarding.c: calls forwarded to their shard's leader ---- */
+/* ---- forwarding.c: calls forwarded to their shard's leader, or to a worker's node ---- */
 struct sh_forwards {
 	struct sh_forward *slots;
 	uint32_t cap, count, free;
 	uint64_t flushes; /* number of times that outgoing frames were flushed */
 };
 void sh_forwards_send(struct sh_group *group, struct ac_call *call, uint64_t node);
+/* Forwards a worker's call (sh_work_address), or fails it if its node is unreachable. */
+void sh_forwards_send_work(struct sh_group *group, struct ac_call *call);
 /* Records that the outgoing frames of this loop iteration were sent. */
 static inline void sh_forwards_flushed(struct sh_forwards *forwards)
 {
@@ -102,7 +107,7 @@ void sh_forwards_answers(struct sh_region *region, uint64_t from, struct rt_byte
  * as UNKNOWN. */
 void sh_forwards_broken(struct sh_region *region, uint64_t node);
 void sh_forwards_sweep(struct sh_region *region, uint64_t now_ms);
-/* Fails the forwarded long polls of effects, runs and consumers, because the node is stopping. */
+/* Fails the forwarded long polls of effects, runs, consumers and workers, because the node is stopping. */
 void sh_forwards_end_polls(struct sh_region *region);
 void sh_forwards_end(struct sh_region *region, const char *why);
 void sh_forwards_done(struct sh_forwards *forwards);

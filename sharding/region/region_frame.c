@@ -44,6 +44,13 @@ static void frame_messages(struct sh_region *region, uint64_t from, struct rt_by
 	}
 }
 
+static void frame_forwarder_lost(const struct sh_region *region, uint64_t node)
+{
+	if (region->options.work_lost != NULL) {
+		region->options.work_lost(region->options.arg, node);
+	}
+}
+
 void sh_region_frame(
 	struct sh_region *region, uint64_t from, enum sh_lane lane, struct rt_bytes frame)
 {
@@ -77,6 +84,9 @@ void sh_region_frame(
 		return;
 	case SH_FRAME_CLOCK:
 		sh_time_frame(region, from, body);
+		return;
+	case SH_FRAME_STOPPING:
+		frame_forwarder_lost(region, from);
 		return;
 	case SH_FRAME_FEED:
 	case SH_FRAME_PAGES:
@@ -190,6 +200,8 @@ void sh_region_link(struct sh_region *region, uint64_t node, bool up)
 		if (up) {
 			sh_time_link(region, node);
 			sh_outgoing_mark_due(&region->outgoing);
+		} else {
+			frame_forwarder_lost(region, node);
 		}
 	}
 }

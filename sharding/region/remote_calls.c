@@ -4,16 +4,27 @@
 
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
+#include "runtime/base/container.h"
 #include "sharding/region/region_core.h"
 
-#define REMOTE_MAX 65536u
+#define REMOTE_MAX     65536u
+#define PIECE_BYTES    ((size_t)512 * 1024)
+#define PIECE_RETRY_MS 2u
 
 struct remote {
 	struct ac_call call; /* must be the first member */
 	struct sh_region *region;
 	uint64_t from;
+	struct rt_timer retry; /* for a worker's call: resumes sending the response */
 	uint8_t bytes[];
 };
+
+static void remote_call_free(struct ac_call *call)
+{
+	((struct remote *)call)->region->remote_count--;
+	ac_call_clear(call);
+	free(call);
+}
 
 static void remote_done(struct ac_call *call)
 {
@@ -24,11 +35,68 @@ static void remote_done(struct ac_call *call)
 	if (at != NULL) {
 		pr_answer_put(at, &call->out);
 	}
-	region->remote_count--;
-	ac_call_clear(call);
-	free(remote);
+	remote_call_free(call);
 }
 
+/* ---- the calls of workers ---- */
+static rt_err remote_send_piece(const struct remote *remote, const struct pr_answer *piece)
+{
+	const struct sh_wire *wire = remote->region->options.wire;
+	const size_t size = 1 + pr_answer_size(piece);
+	uint8_t *frame = RT_MUST(malloc(size));
+	frame[0] = SH_FRAME_ANSWERS;
+	pr_answer_put(frame + 1, piece);
+	const rt_err err =
+		wire->send(wire->arg, remote->from, SH_LANE_CALL, rt_bytes_of(frame, size));
+	free(frame);
+	return err;
+}
+
+/* Sends the response from out.offset on, and waits whenever the transport's queue is full. A lost
+ * response would look like a turn that hangs its worker. */
+static void remote_send_pieces(struct rt_thread *thread, struct rt_timer *timer)
+{
+	struct remote *remote = RT_CONTAINER(timer, struct remote, retry);
+	struct sh_region *region = remote->region;
+	struct pr_answer *out = &remote->call.out;
+	rt_err err = RT_OK;
+	while (out->payload.size > PIECE_BYTES && err == RT_OK) {
+		err = remote_send_piece(
+			remote, &(struct pr_answer){.call_id = out->call_id,
+					.code = SH_CODE_PIECE,
+					.offset = out->offset,
+					.payload = rt_bytes_of(out->payload.data, PIECE_BYTES)});
+		if (err == RT_OK) {
+			out->offset += PIECE_BYTES;
+			out->payload = rt_bytes_of(
+				out->payload.data + PIECE_BYTES, out->payload.size - PIECE_BYTES);
+		}
+	}
+	err = err == RT_OK ? remote_send_piece(remote, out) : err;
+	if (err == RT_E_FULL && region->life < SH_CLOSING &&
+		sh_region_now_ms(region) < remote->call.deadline_ms) {
+		rt_timer_start(thread, timer, PIECE_RETRY_MS);
+	} else {
+		remote->call.done = remote_call_free;
+		sh_calls_answer(region, &remote->call);
+	}
+}
+
+static void remote_work_is_back(struct rt_thread *thread, struct rt_post *post)
+{
+	struct remote *remote = RT_CONTAINER(post, struct remote, call.post);
+	rt_timer_init(&remote->retry, remote_send_pieces);
+	remote_send_pieces(thread, &remote->retry);
+}
+
+/* Runs on any thread. */
+static void remote_work_done(struct ac_call *call)
+{
+	call->post = (struct rt_post){.run = remote_work_is_back};
+	rt_thread_post(((struct remote *)call)->region->host.thread, &call->post);
+}
+
+/* ---- receiving calls ---- */
 static struct ac_call *remote_new(struct sh_region *region, uint64_t from, const struct pr_call *in)
 {
 	size_t size = in->type.size + in->id.size + in->name.size + in->payload.size +
@@ -86,7 +154,12 @@ void sh_remote_frame(struct sh_region *region, uint64_t from, struct rt_bytes ba
 		call->operation = probe.operation;
 		call->hash = probe.hash;
 		call->shard = probe.shard;
-		if (remote_check(region, call)) {
+		if (in.kind == TROUPE__KIND__KIND_WORK && region->options.work != NULL) {
+			/* This call may bring the results that all other calls wait for, so REMOTE_MAX
+			 * does not apply. The sessions limit their own number and calls. */
+			call->done = remote_work_done;
+			region->options.work(region->options.arg, call, from);
+		} else if (remote_check(region, call)) {
 			ac_calls_add(&calls, call);
 		} else {
 			sh_calls_answer(region, call);

@@ -1,5 +1,9 @@
 /* work.c - handles the calls of workers (docs/workers.md). A hello creates a session, and the
- * other calls go to their session. */
+ * other calls go to their session.
+ *
+ * A connection whose first call is "forward" belongs to the node that the call names. This node
+ * then checks the token of each call, forwards the call there, and reports when the connection has
+ * closed. The session itself lives only on the other node. */
 #include "actors/call/operations.h"
 #include "actors/catalog/example_names.h"
 #include "actors/catalog/shapes.h"
@@ -9,18 +13,21 @@
 #include "proto/validate.h"
 #include "runtime/base/assert.h"
 #include "sharding/node/node_core.h"
+#include "sharding/transport/outgoing.h"
 
 #define NAME_BYTES      128u
 #define BUSY_RETRY_MS   1000u
 #define PATIENCE_MS     3000u
 #define PATIENCE_MIN_MS 100u
 #define PATIENCE_MAX_MS 3600000u
+/* The call that reports a closed connection. It has no operation, so clients cannot send it. */
+#define HUNG_UP         "hung-up"
 
 /* A worker's hello, while the cluster records its types. */
 struct greeting {
 	struct sh_node *node;
 	struct ac_call *call;
-	uint64_t connection;
+	struct ac_connection connection;
 	Troupe__Work__Hello *hello;
 	const struct ac_type *types[AC_TYPES_MAX];
 };
@@ -146,7 +153,8 @@ static rt_err greeting_check(struct greeting *greeting, struct rt_errinfo *info)
 	return RT_OK;
 }
 
-static void greeting_begin(struct sh_node *node, struct ac_call *call, uint64_t connection)
+static void greeting_begin(
+	struct sh_node *node, struct ac_call *call, struct ac_connection connection)
 {
 	struct greeting *greeting = RT_MUST(malloc(sizeof(*greeting)));
 	struct rt_errinfo info = {0};
@@ -174,30 +182,142 @@ static bool node_takes_workers(const struct sh_node *node)
 	       !atomic_load(&node->closing);
 }
 
-void sh_node_work(struct sh_node *node, struct ac_call *call, uint64_t connection)
+static bool work_check_serving(const struct sh_node *node, struct ac_call *call)
+{
+	if (node_takes_workers(node)) {
+		return true;
+	}
+	ac_call_fail_retry(call, TROUPE__CODE__CODE_UNAVAILABLE, 100,
+		"the node is not serving now; retry later");
+	return false;
+}
+
+static void work_serve(struct sh_node *node, struct ac_call *call, struct ac_connection connection)
+{
+	if (call->operation == AC_OP_WORK) {
+		ac_sessions_work(node->sessions, call);
+	} else if (call->operation == AC_OP_WORK_HELLO) {
+		greeting_begin(node, call, connection);
+	} else if (call->operation == AC_OP_WORK_BYE) {
+		ac_sessions_bye(node->sessions, call);
+	} else if (call->operation == AC_OP_WORK_FORWARD) {
+		sh_node_return(call);
+	} else if (rt_bytes_is(call->in.name, HUNG_UP)) {
+		ac_sessions_hung_up(node->sessions, connection);
+		sh_node_return(call);
+	} else {
+		ac_operation_refuse(call);
+		sh_node_return(call);
+	}
+}
+
+/* ---- forwarding ---- */
+static void work_forward(
+	struct sh_node *node, struct ac_call *call, const struct sh_work_connection *connection)
+{
+	/* The other node trusts all fields, so pass on only those that a worker's call has. */
+	call->in = (struct pr_call){.call_id = call->in.call_id,
+		.kind = TROUPE__KIND__KIND_WORK,
+		.name = call->in.name,
+		.payload = call->in.payload,
+		.json = call->in.json,
+		.by = call->in.by};
+	call->next = NULL;
+	sh_work_address(call, connection->node, connection->id);
+	atomic_fetch_add_explicit(&node->calls, 1, memory_order_relaxed);
+	sh_node_take_checked(node, call);
+}
+
+/* Returns the node that a call "forward" names, or 0 if its payload is malformed. */
+static uint64_t work_named_node(const struct ac_call *call)
+{
+	Troupe__Work__Node *named =
+		pr_validate_unpack(&troupe__work__node__descriptor, NULL, call->in.payload);
+	const uint64_t node = named != NULL ? named->node : 0;
+	troupe__work__node__free_unpacked(named, NULL);
+	return node;
+}
+
+/* Binds the connection to a node at its first call. Returns false, with the call failed, for a call
+ * "forward" that is malformed or would move the connection to another node. */
+static bool work_bind(
+	const struct sh_node *node, struct ac_call *call, struct sh_work_connection *connection)
+{
+	static _Atomic uint64_t last_id;
+	const bool is_forward = call->operation == AC_OP_WORK_FORWARD;
+	const uint64_t wanted = is_forward ? work_named_node(call) : node->self.node;
+	if (is_forward && wanted == 0) {
+		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
+			"the payload must be a Node in protobuf, with the field node");
+		return false;
+	}
+	if (connection->id == 0) {
+		*connection = (struct sh_work_connection){.id = ++last_id, .node = wanted};
+	} else if (is_forward && wanted != connection->node) {
+		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
+			"this connection belongs to node %llu; open another one for node %llu",
+			(unsigned long long)connection->node, (unsigned long long)wanted);
+		return false;
+	}
+	return true;
+}
+
+void sh_node_work(struct sh_node *node, struct ac_call *call, struct sh_work_connection *connection)
 {
 	ac_call_look_up(call);
 	call->heap = NULL;
 	call->out = (struct pr_answer){.call_id = call->in.call_id};
-	if (!node_takes_workers(node)) {
-		ac_call_fail_retry(call, TROUPE__CODE__CODE_UNAVAILABLE, 100,
-			"the node is not serving now; retry later");
+	if (!work_check_serving(node, call) || !work_bind(node, call, connection)) {
 		sh_node_return(call);
-	} else if (call->operation == AC_OP_WORK) {
-		ac_sessions_work(node->sessions, call);
-	} else if (call->operation == AC_OP_WORK_HELLO) {
-		greeting_begin(node, call, connection);
+	} else if (connection->node != node->self.node) {
+		work_forward(node, call, connection);
 	} else {
-		RT_ASSERT(call->operation == AC_OP_WORK_BYE);
-		ac_sessions_bye(node->sessions, call);
+		work_serve(node, call, (struct ac_connection){.id = connection->id});
 	}
 }
 
-void sh_node_hung_up(struct sh_node *node, uint64_t connection)
+void sh_node_serve_work(void *node, struct ac_call *call, uint64_t forwarder)
 {
-	if (node_takes_workers(node)) {
-		ac_sessions_hung_up(node->sessions, connection);
+	if (work_check_serving(node, call)) {
+		work_serve(
+			node, call, (struct ac_connection){forwarder, sh_work_connection_id(call)});
+	} else {
+		sh_node_return(call);
 	}
+}
+
+static void work_hung_up_done(struct ac_call *call)
+{
+	ac_call_clear(call);
+	free(call);
+}
+
+void sh_node_hung_up(struct sh_node *node, const struct sh_work_connection *connection)
+{
+	if (!node_takes_workers(node)) {
+		return;
+	}
+	if (connection->node == node->self.node) {
+		ac_sessions_hung_up(node->sessions, (struct ac_connection){.id = connection->id});
+		return;
+	}
+	/* A call does not overtake the worker's last results, so the right batch is suspected. */
+	struct ac_call *call = RT_MUST(malloc(sizeof(*call)));
+	*call = (struct ac_call){.in.name = rt_bytes_str(HUNG_UP),
+		.operation = AC_OP_WORK_NONE,
+		.done = work_hung_up_done};
+	work_forward(node, call, connection);
+}
+
+void sh_node_forwarder_lost(void *node, uint64_t forwarder)
+{
+	ac_sessions_forwarder_lost(((struct sh_node *)node)->sessions, forwarder);
+}
+
+void sh_node_stop_forwarding(struct sh_node *node)
+{
+	static const uint8_t frame[] = {SH_FRAME_STOPPING};
+	(void)sh_peers_send_all(node->membership.peers, rt_bytes_of(frame, sizeof(frame)));
 }
 
 void sh_node_tell_workers(struct sh_node *node, const Troupe__Cluster__ClusterState *state)

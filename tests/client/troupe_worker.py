@@ -68,11 +68,13 @@ def item(field: int, data: bytes) -> bytes:
 
 
 class Session:
-    def __init__(self, url: str, aggregate: Counter, **hello: Any) -> None:
+    def __init__(self, url: str, aggregate: Counter, forward: int = 0, **hello: Any) -> None:
         self.link = wire.Link(*wire.parse_urls(url)[0])
         self.aggregate = aggregate
         self.states: dict[int, Json] = {}
         try:
+            if forward:
+                self.call("forward", number(1, forward))
             hello = {"name": "counter", "types": [aggregate.declaration], **hello}
             welcome = json.loads(self.call("hello", json.dumps(hello).encode()))
         except BaseException:

@@ -224,8 +224,7 @@ static void dispatch_submit(struct td_message *message)
 		} else if (options->node == NULL || ac_call_server(call) == AC_BY_VIEWS) {
 			options->views.take(options->views.arg, call);
 		} else if (ac_call_server(call) == AC_BY_SESSION) {
-			message->peer->is_worker = true;
-			sh_node_work(options->node, call, message->peer->id);
+			sh_node_work(options->node, call, &message->peer->work);
 		} else {
 			*tail = call;
 			tail = &call->next;
@@ -431,11 +430,11 @@ void td_dispatch_disconnected(struct td_peer *peer)
 	td_admission_release_connection(peer);
 	td_auth_state_close(&peer->auth_state);
 	peer->closed = true;
-	if (peer->is_worker && !atomic_load(&peer->server->net.stopping)) {
+	if (peer->work.id != 0 && !atomic_load(&peer->server->net.stopping)) {
 		/* sh_node_hung_up may complete the last message; the extra count keeps the peer
 		 * alive. */
 		peer->messages++;
-		sh_node_hung_up(peer->server->options.node, peer->id);
+		sh_node_hung_up(peer->server->options.node, &peer->work);
 		peer->messages--;
 	}
 }

@@ -64,9 +64,9 @@ struct td_peer {
 	/* The token whose fair share the connection counts against, or NULL. */
 	struct td_principal *owner;
 	bool closed;
-	/* The peer has sent a WORK call, so it may have worker sessions, which end with the
-	 * connection. */
-	bool is_worker;
+	/* Set once the peer has sent a WORK call. It may then have worker sessions, which end with
+	 * the connection. */
+	struct sh_work_connection work;
 };
 
 struct td_rpc_loop {

@@ -49,6 +49,7 @@ function workerCard(one, types) {
 	});
 	return el("li", {class: "card"}, el("div", {class: "title"}, el("strong", null, one.name)),
 		facts([["Connected for", lasting(one.connectedMs)], ["Entities", count(one.entities)], ["Turns", count(one.turns)]]),
+		one.forwardedBy ? el("p", {class: "quiet"}, `Connected through node ${one.forwardedBy}`) : null,
 		el("ul", {class: "lines"}, ...runs), one.lastUnfit ? el("p", {class: "quiet"}, `Could not serve ${one.lastUnfit}`) : null);
 }
 

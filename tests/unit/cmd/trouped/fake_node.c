@@ -107,13 +107,13 @@ void fake_node_wait_seen(struct sh_node *node, uint32_t calls)
 }
 
 /* Workers are tested with a real node: tests/integration/workers.py. */
-void sh_node_work(struct sh_node *node, struct ac_call *call, uint64_t connection)
+void sh_node_work(struct sh_node *node, struct ac_call *call, struct sh_work_connection *connection)
 {
 	(void)connection;
 	sh_node_submit(node, call);
 }
 
-void sh_node_hung_up(struct sh_node *node, uint64_t connection)
+void sh_node_hung_up(struct sh_node *node, const struct sh_work_connection *connection)
 {
 	(void)node, (void)connection;
 }
