@@ -25,8 +25,8 @@ def _relay(client: socket.socket, port: int) -> None:
 class Balancer:
     """Gives each connection to the next of `ports`. It has no health checks, so a dead node gets its share too."""
 
-    def __init__(self, ports: list[int]) -> None:
-        self._listener = socket.create_server(("127.0.0.1", 0))
+    def __init__(self, ports: list[int], port: int = 0) -> None:
+        self._listener = socket.create_server(("127.0.0.1", port))
         self.port: int = self._listener.getsockname()[1]
         threading.Thread(target=self._accept, args=(ports,), daemon=True).start()
 

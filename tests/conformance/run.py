@@ -36,7 +36,8 @@ from testbed import Row, Testbed  # noqa: E402
 Played = Deploy | Replay | Testbed
 TREE = HERE.parents[1 if HERE.parent.name == "tests" else 2]  # An installation has share/troupe/conformance.
 PROTOCOL = [*value_rows.ROWS, *aggregate_rows.ROWS, *consumer_rows.ROWS, *cluster_rows.ROWS]
-NOT_SHORT = {"timers", "consumers", "tokens", "three-nodes", "one-address-each-node", "one-address-advertised"}
+NOT_SHORT = {"timers", "consumers", "tokens", "three-nodes", "one-address-tokens", "one-address-each-node",
+             "one-address-advertised"}
 PLANTED_SECONDS = 6  # What a planted fault loses never comes, so a slow machine changes nothing.
 EVICTED = Change("evicted", "right", "right")  # This row deploys nothing; replay.py plays it.
 WIDTH = 22

@@ -47,6 +47,7 @@ class Testbed:
         self.counts: collections.Counter[str] = collections.Counter()
         self.language, self._row, self.scratch, self.setup = language, row, scratch, setup
         self.nodes: list[Node] = []
+        self.advertised: list[int] = []  # the port that each node advertises
         self.workers: list[Worker] = []  # The row fails if one of these ends.
         self.cleanup = contextlib.ExitStack()
         self._started = 0
@@ -93,17 +94,22 @@ class Testbed:
         self.cleanup.callback(node.kill9)
         self.nodes.append(node)
 
-    def start(self, *options: str, nodes: int = 1, secure: bool = False, advertise: str = "") -> None:
+    def start(self, *options: str, nodes: int = 1, secure: bool = False, advertise: str = "",
+              tunnel: bool = False) -> None:
         """Starts the nodes, and a worker that is given one address.
 
         With `advertise` that is the address of a load balancer. The nodes then advertise that "balancer", or
-        "unreachable" addresses, of which the first refuses connections and the others stay silent.
+        "unreachable" addresses, of which the second stays silent and the others refuse connections. With `tunnel` the
+        balancer leads only to the first node.
         """
         host = "tls+tcp://127.0.0.1" if secure else "tcp://127.0.0.1"
         ports = [self._reserve_port() for _ in range(nodes)]
-        given = self.cleanup.enter_context(contextlib.closing(Balancer(ports))).port if advertise else ports[0]
+        given = ports[0]
+        if advertise:
+            given = self.cleanup.enter_context(contextlib.closing(Balancer(ports[:1] if tunnel else ports))).port
         for port in ports:
-            told = {"": port, "balancer": given}.get(advertise) or self._reserve_port(listens=bool(self.nodes))
+            told = {"": port, "balancer": given}.get(advertise) or self._reserve_port(listens=len(self.nodes) == 1)
+            self.advertised.append(told)
             self._start_node(port, secure, [*options, "--advertise-rpc", f"{host}:{told}"])
         first, self._access = self.nodes[0], {}
         self._release.env["TROUPE_URL"] = f"{host}:{given}"
@@ -133,12 +139,15 @@ class Testbed:
         self.workers = [self.spawn()]
         self.await_sessions()
 
+    def sessions(self, node: Node, field: str) -> list[Any]:
+        """Returns one field of each session in the node's status."""
+        with self.connect(node) as client:
+            return [session.get(field, 0) for session in client.status().get("sessions", [])]
+
     def await_sessions(self) -> None:
         """Waits until each running node has exactly one session with the worker."""
         for node in filter(Node.running, self.nodes):
-            with self.connect(node) as client:
-                self.until_equal(f"the sessions at {node.url}", lambda: [
-                    session["name"] for session in client.status().get("sessions", [])], [self.workers[0].name])
+            self.until_equal(f"the sessions at {node.url}", lambda: self.sessions(node, "name"), [self.workers[0].name])
 
     # ---- waiting and asking
 

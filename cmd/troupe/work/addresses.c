@@ -107,13 +107,6 @@ bool tr_addresses_learn(struct tr_addresses *addresses, struct rt_bytes turns)
 	struct tr_address *named = RT_MUST(calloc(TR_ADDRESSES_MAX, sizeof(*named)));
 	uint32_t count = addresses_named(addresses, turns, named);
 	bool changed = false;
-	for (uint32_t i = 0; i < addresses->given; i++) {
-		uint32_t owners = 0;
-		for (uint32_t k = 0; k < count; k++) {
-			owners += strcmp(addresses->at[i].url, named[k].url) == 0;
-		}
-		addresses->at[i].is_direct = owners == 1;
-	}
 	for (uint32_t i = addresses->given; i < addresses->count; i++) {
 		bool stays = addresses->at[i].url[0] == '\0';
 		for (uint32_t k = 0; !stays && k < count; k++) {

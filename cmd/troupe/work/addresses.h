@@ -17,8 +17,6 @@ struct tr_address {
 	/* The node that responded at the URL, or is reported to be there; 0 if unknown. */
 	uint64_t node;
 	char url[PR_URL_MAX]; /* "" if the entry is free */
-	/* For a given address: exactly one node advertises it, so it is not a load balancer's. */
-	bool is_direct;
 };
 
 struct tr_addresses {

@@ -15,26 +15,30 @@
 #include "proto/work.pb-c.h"
 #include "runtime/base/backoff.h"
 #include "runtime/base/clock.h"
-#include "runtime/base/hash.h"
 #include "runtime/base/log.h"
-#include "sharding/cluster/cluster.pb-c.h"
 
-#define POLLS        2u
-#define PIECE_BYTES  (512u * 1024u)
-#define SILENCE_MS   5000u
-#define SLICES       16u /* of the turn timeout, so that all sessions get their time */
-#define STAY_MS      500u
-#define PAUSE_MS     10u /* the first delay of the exponential backoff */
-#define PAUSE_MAX_MS 500u
-#define LEAVE_MS     1000u
-/* Each address has the session of its index. The sessions after those belong to sessions_search. */
-#define SESSIONS_MAX (2 * TR_ADDRESSES_MAX)
+#define POLLS            2u
+#define PIECE_BYTES      (512u * 1024u)
+#define SILENCE_MS       5000u
+#define SLICES           16u /* of the turn timeout, so that all sessions get their time */
+#define STAY_MS          500u
+#define PAUSE_MS         10u /* the first delay of the exponential backoff */
+#define PAUSE_MAX_MS     500u
+#define LEAVE_MS         1000u
+/* How long a forwarded session waits for a direct one, which is tried more often than that. */
+#define HEAD_START_MS    600u
+#define FIRST_FORWARD_MS 100u  /* most direct sessions are open by then */
+#define REDIAL_MS        5000u /* between direct attempts while the node has a forwarded session */
+/* Each address has the direct session of its index. After those, each member of the cluster has a
+ * session that is forwarded through a given address, and is open while no direct one is. */
+#define SESSIONS_MAX     (2 * TR_ADDRESSES_MAX)
 
-/* CLOSED --> PROBE --> HELLO --> WORKING --> BYE. Only sessions_search goes through PROBE. Every
- * stage can also lead back to CLOSED. */
+/* CLOSED --> FORWARD --> DEFER --> HELLO --> WORKING --> BYE. A direct session begins with HELLO.
+ * Every stage can also lead back to CLOSED. */
 enum session_stage {
 	CLOSED,
-	PROBE,
+	FORWARD,
+	DEFER,
 	HELLO,
 	WORKING,
 	BYE
@@ -53,7 +57,7 @@ struct session {
 	struct sessions *all;
 	uint32_t index;       /* the index in sessions.at */
 	uint32_t address;     /* the index of the session's address */
-	uint64_t node;        /* the node of the last Welcome */
+	uint64_t node;        /* the node of the last Welcome, or the one to forward to */
 	char url[PR_URL_MAX]; /* the address at the time of connecting */
 	enum session_stage stage;
 	struct pr_link link;
@@ -86,9 +90,7 @@ struct sessions {
 	uint64_t stay_ms, drain_ms;
 	uint64_t leave_ms; /* the deadline for exiting; 0 unless the process is stopping */
 	int exit_code;
-	uint32_t probes;      /* how many probes sessions_search has begun */
-	uint64_t probe_ms;    /* the earliest time of the next probe */
-	uint32_t found_count; /* how many sessions it has ever used */
+	uint32_t forwarded_count; /* the most members that the cluster has had */
 	struct session at[SESSIONS_MAX];
 };
 
@@ -99,13 +101,41 @@ static void sessions_leave(struct sessions *all)
 	}
 }
 
+static uint32_t sessions_count(const struct sessions *all)
+{
+	return all->addresses->count + all->forwarded_count;
+}
+
+/* Returns one of the sessions in use, for an `i` below sessions_count. */
+static struct session *sessions_get(struct sessions *all, uint32_t i)
+{
+	return &all->at[i < all->forwarded_count ? TR_ADDRESSES_MAX + i : i - all->forwarded_count];
+}
+
+static bool session_is_forwarded(const struct session *session)
+{
+	return session->index >= TR_ADDRESSES_MAX;
+}
+
+/* Returns true if this worker has a working session of that sort with the node. */
+static bool sessions_serve(struct sessions *all, uint64_t node, bool is_forwarded)
+{
+	for (uint32_t i = 0; node != 0 && i < sessions_count(all); i++) {
+		const struct session *session = sessions_get(all, i);
+		if (session->stage == WORKING && session->node == node &&
+			session_is_forwarded(session) == is_forwarded) {
+			return true;
+		}
+	}
+	return false;
+}
+
 /* Closes the session, and schedules a reconnect with backoff. `why` is NULL for an intended close.
  * In a series of failures only the first is logged. The first untrusted certificate is logged too,
  * because after a restart of the node it comes after a refused connection. */
 static void session_close(struct session *session, const char *why)
 {
 	struct sessions *all = session->all;
-	why = session->stage == PROBE ? NULL : why;
 	bool had_states = session->stage >= WORKING;
 	bool distrusted = session->link.permanent && session->link.tls != NULL;
 	bool news = session->pause_ms == 0 || (distrusted && !session->distrusted);
@@ -131,53 +161,19 @@ static void session_close(struct session *session, const char *why)
 	}
 	session->sending = NULL;
 	session->pause_ms = rt_backoff_next_ms(session->pause_ms, PAUSE_MS, PAUSE_MAX_MS);
-	session->due_ms = all->now_ms + session->pause_ms;
+	const bool is_spare = !session_is_forwarded(session) &&
+			      sessions_serve(all, all->addresses->at[session->address].node, true);
+	session->due_ms = all->now_ms + (is_spare ? REDIAL_MS : session->pause_ms);
 	if (had_states) {
 		tr_states_drop_session(&all->turns.states, session->index);
 	}
-}
-
-static uint32_t sessions_count(const struct sessions *all)
-{
-	return all->addresses->count + all->found_count;
-}
-
-/* Returns one of the sessions in use, for an `i` below sessions_count. */
-static struct session *sessions_get(struct sessions *all, uint32_t i)
-{
-	return &all->at[i < all->found_count ? TR_ADDRESSES_MAX + i : i - all->found_count];
-}
-
-/* Returns true if this worker has a working session with the node, through any address. */
-static bool sessions_serve(struct sessions *all, uint64_t node)
-{
-	for (uint32_t i = 0; node != 0 && i < sessions_count(all); i++) {
-		const struct session *session = sessions_get(all, i);
-		if (session->stage == WORKING && session->node == node) {
-			return true;
-		}
-	}
-	return false;
-}
-
-/* Returns true if the node is a member without a session. With 0 it asks that of any member. */
-static bool sessions_lack(struct sessions *all, uint64_t node)
-{
-	for (uint32_t i = 0; i < all->addresses->member_count; i++) {
-		uint64_t member = all->addresses->members[i];
-		if ((node == 0 || node == member) && !sessions_serve(all, member)) {
-			return true;
-		}
-	}
-	return false;
 }
 
 /* ---- calls ---- */
 static void session_call(struct session *session, const char *name, const struct tr_buffer *payload)
 {
 	const struct pr_call call = {.call_id = 1,
-		.kind = session->stage == PROBE ? TROUPE__KIND__KIND_CLUSTER
-						: TROUPE__KIND__KIND_WORK,
+		.kind = TROUPE__KIND__KIND_WORK,
 		.name = rt_bytes_str(name),
 		.payload = tr_buffer_bytes(payload)};
 	session->due_ms = rt_clock_now_ms() + SILENCE_MS;
@@ -270,20 +266,6 @@ static void session_refused(struct session *session, const struct pr_answer *ans
 	session_close(session, NULL);
 }
 
-static void session_probed(struct session *session, struct rt_bytes payload)
-{
-	Troupe__Cluster__Presence *presence =
-		pr_validate_unpack(&troupe__cluster__presence__descriptor, NULL, payload);
-	if (presence != NULL && presence->node != 0 &&
-		sessions_lack(session->all, presence->node)) {
-		session->stage = HELLO;
-		session_call(session, "hello", &session->all->work->hello);
-	} else {
-		session_close(session, NULL);
-	}
-	troupe__cluster__presence__free_unpacked(presence, NULL);
-}
-
 static void session_welcomed(struct session *session, struct rt_bytes payload)
 {
 	Troupe__Work__Welcome *welcome =
@@ -297,17 +279,18 @@ static void session_welcomed(struct session *session, struct rt_bytes payload)
 	session->number = welcome->session;
 	session->keeps_timers = welcome->timers;
 	session->node = welcome->node;
-	if (session->index == session->address) {
+	if (!session_is_forwarded(session)) {
 		session->all->addresses->at[session->address].node = welcome->node;
 	}
-	if (sessions_serve(session->all, welcome->node)) {
+	if (sessions_serve(session->all, welcome->node, false)) {
 		session_say_bye(session, NULL);
 	} else {
 		/* After a fault has restarted this worker process, log at debug level, so that the
 		 * fault's message stays the last line of the log. */
 		bool news = !session->all->work->restarted || session->pause_ms != 0;
 		rt_log(news ? RT_LOG_INFO : RT_LOG_DEBUG, "work",
-			"works for node %" PRIu64 " at %s", welcome->node, session->url);
+			"works for node %" PRIu64 " %s %s", welcome->node,
+			session_is_forwarded(session) ? "through" : "at", session->url);
 		session->stage = WORKING;
 		session->pause_ms = 0;
 	}
@@ -378,8 +361,9 @@ static void session_listen(struct session *session, short allowed)
 			continue;
 		} else if (session->stage == BYE) {
 			session_close(session, NULL);
-		} else if (session->stage == PROBE) {
-			session_probed(session, answer.payload);
+		} else if (answer.code == TROUPE_OK && session->stage == FORWARD) {
+			session->stage = DEFER;
+			session->due_ms = session->all->now_ms + HEAD_START_MS;
 		} else if (answer.code == TROUPE_OK) {
 			session_welcomed(session, answer.payload);
 		} else {
@@ -393,57 +377,73 @@ static void session_listen(struct session *session, short allowed)
 
 /* ---- timeouts and the poll loop ---- */
 
-static void session_connect(struct session *session, enum session_stage stage)
+/* Returns the member that a forwarded session is to serve now, or 0 if there is none. */
+static uint64_t session_target(const struct session *session)
 {
-	memcpy(session->url, session->all->addresses->at[session->address].url,
-		sizeof(session->url));
-	session->stage = stage;
-	pr_link_open(&session->link, session->url, session->all->work->tls, NULL);
+	const struct tr_addresses *addresses = session->all->addresses;
+	const uint32_t i = session->index - TR_ADDRESSES_MAX;
+	return i < addresses->member_count &&
+			       !sessions_serve(session->all, addresses->members[i], false)
+		       ? addresses->members[i]
+		       : 0;
 }
 
-/* Looks for the nodes without a session behind the given addresses, which may be those of load
- * balancers. Each probe asks a new connection which node it has reached. The pauses have jitter, or
- * else workers in lockstep could always get the same node from a round-robin balancer. */
-static void sessions_search(struct sessions *all)
+static void session_connect(struct session *session)
 {
-	if (all->now_ms < all->probe_ms || all->leave_ms != 0 || !all->work->shared->serving) {
-		return;
+	struct sessions *all = session->all;
+	if (session_is_forwarded(session)) {
+		session->address = (session->address + 1) % all->addresses->given;
+		session->node = session_target(session);
 	}
-	uint32_t address = all->probes % all->addresses->given, place = 0;
-	uint32_t pause_ms = rt_backoff_ms(all->probes++, PAUSE_MS, PAUSE_MAX_MS);
-	all->probe_ms = all->now_ms + pause_ms -
-			rt_hash_mix(all->now_ms * (uint64_t)getpid()) % (pause_ms / 2);
-	while (place < all->found_count && sessions_get(all, place)->stage != CLOSED) {
-		place++;
+	memcpy(session->url, all->addresses->at[session->address].url, sizeof(session->url));
+	pr_link_open(&session->link, session->url, all->work->tls, NULL);
+	if (session_is_forwarded(session)) {
+		Troupe__Work__Node target = TROUPE__WORK__NODE__INIT;
+		target.node = session->node;
+		all->payload.size = troupe__work__node__pack(&target, all->payload.data);
+		session->stage = FORWARD;
+		session_call(session, "forward", &all->payload);
+	} else {
+		session->stage = HELLO;
+		session_call(session, "hello", &all->work->hello);
 	}
-	if (!all->addresses->at[address].is_direct && place < TR_ADDRESSES_MAX &&
-		sessions_lack(all, 0)) {
-		all->found_count += place == all->found_count;
-		struct session *session = sessions_get(all, place);
-		session->address = address;
-		session_connect(session, PROBE);
-		session_call(session, "presence", &(struct tr_buffer){0});
+}
+
+/* Returns true if the session should be opened, or stay open. */
+static bool session_is_wanted(const struct session *session)
+{
+	struct sessions *all = session->all;
+	if (all->leave_ms != 0) {
+		return false;
 	}
+	if (session_is_forwarded(session)) {
+		const uint64_t target = session_target(session);
+		return target != 0 && (session->stage == CLOSED || target == session->node);
+	}
+	const struct tr_address *address = &all->addresses->at[session->address];
+	return session->stage == CLOSED
+		       ? address->url[0] != '\0' && !sessions_serve(all, address->node, false)
+		       : strcmp(address->url, session->url) == 0;
 }
 
 /* Does the session's work that is due, and returns the time of its next deadline. */
 static uint64_t session_tend(struct session *session)
 {
 	struct sessions *all = session->all;
-	const char *url = all->addresses->at[session->address].url;
-	bool unwanted = all->leave_ms != 0 || url[0] == '\0';
+	const bool unwanted = !session_is_wanted(session);
 	if (session->stage == CLOSED) {
 		if (session->due_ms > all->now_ms) {
 			return session->due_ms;
 		}
-		if (unwanted || session->index != session->address ||
-			sessions_serve(all, all->addresses->at[session->address].node)) {
+		if (unwanted) {
+			session->pause_ms = session_is_forwarded(session) ? 0 : session->pause_ms;
 			return UINT64_MAX;
 		}
-		session_connect(session, HELLO);
+		session_connect(session);
+	} else if (session->stage == DEFER && session->due_ms <= all->now_ms && !unwanted) {
+		session->stage = HELLO;
 		session_call(session, "hello", &all->work->hello);
 	}
-	unwanted = unwanted || strcmp(url, session->url) != 0;
 	if (session->stage == WORKING && !session_send_polls(session) && unwanted) {
 		session_say_bye(session, NULL);
 	}
@@ -464,10 +464,12 @@ static uint64_t session_tend(struct session *session)
 static bool sessions_step(struct sessions *all, int signals)
 {
 	struct pollfd wishes[SESSIONS_MAX + 1];
-	sessions_search(all);
+	while (all->forwarded_count < all->addresses->member_count) {
+		all->at[TR_ADDRESSES_MAX + all->forwarded_count++].due_ms =
+			all->now_ms + FIRST_FORWARD_MS;
+	}
 	const uint32_t count = sessions_count(all);
 	uint64_t next_ms = all->leave_ms != 0 ? all->leave_ms : all->now_ms + TR_STEP_MS;
-	next_ms = all->probe_ms > all->now_ms && all->probe_ms < next_ms ? all->probe_ms : next_ms;
 	bool open = false, serving = false;
 	for (uint32_t i = 0; i < count; i++) {
 		struct session *session = sessions_get(all, i);
@@ -512,7 +514,8 @@ int tr_sessions_run(const struct tr_work *work)
 	all.addresses = &work->shared->addresses;
 	all.now_ms = rt_clock_now_ms();
 	for (uint32_t i = 0; i < SESSIONS_MAX; i++) {
-		all.at[i] = (struct session){.all = &all, .index = i, .address = i};
+		all.at[i] =
+			(struct session){.all = &all, .index = i, .address = i % TR_ADDRESSES_MAX};
 	}
 	(void)tr_buffer_reserve(&all.payload, PIECE_BYTES + 5 * TR_FIELD_HEAD);
 	tr_turns_init(&all.turns, work->registry, work->memory_bytes);

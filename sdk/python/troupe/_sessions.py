@@ -3,6 +3,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import functools
 import itertools
 import json
 import logging
@@ -21,11 +22,11 @@ SERVING: list[object] = []  # the event loop of each worker that runs
 _PIECE = 512 << 10
 _HELLO_MAX = 1000 << 10
 _SECONDS = 5
-_STAY_SECONDS, _DRAIN_SECONDS = .5, 300
+_STAY_SECONDS, _DRAIN_SECONDS, _HEAD_START_SECONDS = .5, 300, .6
 _parse_turns = wire.parser([0, wire.MANY, wire.MANY, wire.MANY, 0])
 _CALL_ID = wire.number(1, 1)
-_HELLO, _WORK, _BYE = (wire.number(8, wire.WORK) + wire.text(4, name) for name in ("hello", "work", "bye"))
-_PRESENCE = wire.number(8, wire.CLUSTER) + wire.text(4, "presence")
+_HELLO, _WORK, _BYE, _FORWARD = (
+    wire.number(8, wire.WORK) + wire.text(4, name) for name in ("hello", "work", "bye", "forward"))
 _OF_RELEASES = frozenset("language defined code label source evolve_code upcast_code default_json format item key "
                          "choices tuple constants".split())
 
@@ -70,11 +71,10 @@ class Sessions:
         self._ready = ready
         self._stay_until, self._leaving = 0.0, b""  # for the fields `stay` and `leaving`
         self._count = itertools.count()
-        self._tasks: dict[Address, asyncio.Task[None]] = {}
+        self._tasks: dict[Address | int, asyncio.Task[None]] = {}  # `_attend` by address, `_forward` by node
         self._named: dict[Address, int] = {}  # the cluster, as a node last told it
         self._listed: set[int] = set()  # the numbers of those nodes, also of the ones without a usable address
-        self._searches: set[asyncio.Task[None]] = set()  # `_search`, and the sessions that it has opened
-        self._open: set[int] = set()  # numbers of nodes
+        self._open: set[int] = set()  # the numbers of the nodes with a session, negated if it is forwarded
         self._failure: asyncio.Future[None] = asyncio.get_running_loop().create_future()
 
     @property
@@ -86,11 +86,10 @@ class Sessions:
         SERVING.append(loop := asyncio.get_running_loop())
         try:
             self._spread()
-            self._searches.update(asyncio.create_task(self._search(to)) for to in self._seeds)
             await self._failure
         finally:
             SERVING.remove(loop)
-            await cancel(*self._tasks.values(), *self._searches)
+            await cancel(*self._tasks.values())
 
     async def drain(self, grace: float | None) -> None:
         """Waits while the nodes move this worker's busy entities to other workers."""
@@ -99,26 +98,32 @@ class Sessions:
             await asyncio.sleep(left)
 
     def _spread(self) -> None:
-        for to in [*self._seeds, *self._named]:
-            if to not in self._tasks and not self._failure.done():
-                self._tasks[to] = asyncio.create_task(self._attend(to))
+        goals: list[Address | int] = [*self._seeds, *self._named, *self._listed - self._open]
+        for goal in goals:
+            if goal not in self._tasks and not self._failure.done():
+                task = asyncio.create_task(self._forward(goal) if isinstance(goal, int) else self._attend(goal))
+                task.add_done_callback(functools.partial(self._ended, goal))
+                self._tasks[goal] = task
+
+    def _ended(self, goal: Address | int, task: asyncio.Task[None]) -> None:
+        del self._tasks[goal]
+        if not task.cancelled() and (error := task.exception()) and not self._failure.done():
+            self._failure.set_exception(error)
+        self._spread()
 
     def _learn(self, nodes: list[bytes]) -> None:
-        members = [wire.parse(one, [0, b""]) for one in nodes]
-        self._named, self._listed = {}, {node for node, _ in members}
-        urls = [url for _, url in members]
-        for node, url in members:
+        self._named, self._listed = {}, set()
+        for node, url in (wire.parse(one, [0, b""]) for one in nodes):
+            self._listed.add(node)
             try:
-                to = self._credentials.follow(address(url.decode()))
-                if to not in self._seeds or urls.count(url) == 1:  # Else the nodes advertise their load balancer.
-                    self._named[to] = node
+                self._named[self._credentials.follow(address(url.decode()))] = node
             except ValueError as error:
                 if node not in self._open:
                     log.warning("node %d cannot be reached: %s", node, error)
         self._spread()
 
     async def _attend(self, to: Address) -> None:
-        node, tries, said = -1, 0, ""
+        node, tries, said = 0, 0, ""
         while to in self._seeds or to in self._named:
             token = self._credentials.field
             try:
@@ -138,40 +143,28 @@ class Sessions:
                 if said != str(error):
                     said = str(error)
                     log.warning("%s: %s; retrying", to.url, said)
-            except Exception as error:
-                if not self._failure.done():
-                    self._failure.set_exception(error)
-                return
-            await asyncio.sleep(pause(tries))
+            is_forwarded = to in self._named and -self._named[to] in self._open
+            await asyncio.sleep(_SECONDS if is_forwarded else pause(tries))
             tries += 1
-        del self._tasks[to]
 
-    async def _search(self, to: Address) -> None:
-        """Looks for the nodes without a session behind a given address, which may be that of a load balancer."""
-        for tries in itertools.count():
+    async def _forward(self, node: int) -> None:
+        """Serves a node through the given addresses. A direct session with the node cancels this task."""
+        said: set[Address] = set()
+        for tries, to in enumerate(itertools.cycle(self._seeds), 4):
             await asyncio.sleep(pause(tries))
-            if self._open and self._listed - self._open and to not in self._named:
-                probed = asyncio.Event()
-                self._searches.add(task := asyncio.create_task(self._probe(to, probed)))
-                task.add_done_callback(self._searches.discard)
-                await probed.wait()
-
-    async def _probe(self, to: Address, probed: asyncio.Event) -> None:
-        """Opens one connection, and serves its node if that has no session. Sets `probed` once that is decided."""
-        try:
-            with contextlib.closing(await Link.open(to, _SECONDS, self._credentials)) as link:
-                presence = await link.converse(_call(_message(_PRESENCE, b"")), _SECONDS)
-                if wire.parse(presence, [b"", 0])[1] in self._listed - self._open:
-                    welcome = await self._greet(link)
-                    probed.set()
-                    await self._serve(link, to, *welcome)
-        except (OSError, Unauthenticated, Forbidden) as error:
-            log.log(logging.WARNING if probed.is_set() else logging.DEBUG, "%s: %s; retrying", to.url, error)
-        except Exception as error:
-            if not self._failure.done():
-                self._failure.set_exception(error)
-        finally:
-            probed.set()
+            if node not in self._listed:
+                return
+            try:
+                with contextlib.closing(await Link.open(to, _SECONDS, self._credentials)) as link:
+                    await link.converse(_call(_message(_FORWARD, wire.number(1, node))), _SECONDS)
+                    await asyncio.sleep(_HEAD_START_SECONDS)
+                    _, session, timers = await self._greet(link)
+                    said.clear()
+                    await self._serve(link, to, -node, session, timers)
+            except (OSError, Unauthenticated, Forbidden) as error:
+                if to not in said:
+                    said.add(to)
+                    log.warning("node %d through %s: %s; retrying", node, to.url, error)
 
     def _shut_out(self, to: Address, error: Error) -> None:
         self._shut.add(to)
@@ -194,7 +187,9 @@ class Sessions:
             await link.request(_message(_BYE, session), 1)
             return
         self._open.add(node)
-        log.info("serving %s at %s", self._types, to.url)
+        if node in self._tasks:
+            self._tasks[node].cancel()
+        log.info("serving %s at %s%s", self._types, to.url, f" for node {-node}" if node < 0 else "")
         self._ready()
         number = next(self._count)
         polls = [link.converse(self._poll(session, number, timers), _SECONDS) for _ in range(2)]
@@ -208,6 +203,7 @@ class Sessions:
             await cancel(*polls)
             self._open.remove(node)
             self._states.end(number)
+            self._spread()
 
     def _poll(self, session: bytes, number: int, timers: bool) -> Talk:
         work = session

@@ -4,7 +4,7 @@ import type { Credentials } from "./credentials.js";
 import { BadRequest } from "./errors.js";
 import type { Hello } from "./hello.js";
 import type { Address } from "./options.js";
-import { Reader, Writer } from "./protobuf.js";
+import { Writer } from "./protobuf.js";
 import type { Member, Taker } from "./turns.js";
 import { pause } from "./wait.js";
 import { Code, EMPTY, Kind } from "./wire.js";
@@ -37,11 +37,9 @@ export class Session {
     return this.#connection.isUntrusted;
   }
 
-  /** Returns the number of the node, without opening a session. */
-  async identify(): Promise<number> {
-    const presence = new Reader(await this.#call("presence", EMPTY, Kind.cluster));
-    while (presence.next()) if (presence.field === 2) return presence.number;
-    return 0;
+  /** Has the connection's calls forwarded to this node. */
+  async forward(node: number): Promise<void> {
+    await this.#call("forward", new Writer(16).number(1, node).done());
   }
 
   /** Returns the number of the node. */
@@ -122,10 +120,10 @@ export class Session {
       .done();
   }
 
-  async #call(name: string, payload: string | Buffer, kind = Kind.work): Promise<Buffer> {
+  async #call(name: string, payload: string | Buffer): Promise<Buffer> {
     for (;;) {
       const answer = await this.#connection.call({
-        kind,
+        kind: Kind.work,
         name,
         payload,
         binary: typeof payload !== "string",

@@ -9,6 +9,11 @@ import type { Member, Taker } from "./turns.js";
 import { backoffMs, onAbort, pause } from "./wait.js";
 import { isDenial } from "./wire.js";
 
+/** How long a forwarded session waits for a direct one; longer than the backoff between direct attempts. */
+const HEAD_START_MS = 600;
+/** The pause between direct attempts while a node has a forwarded session. */
+const REDIAL_MS = 5000;
+
 interface Setup {
   /** The addresses that the user gave. */
   seeds: Address[];
@@ -44,10 +49,10 @@ function isHopeless(error: unknown): boolean {
 }
 
 export class Sessions {
-  /** By URL. */
-  readonly #links = new Map<string, Promise<void>>();
-  /** Nodes that have a session. */
-  readonly #live = new Set<number>();
+  /** The loops that connect: by URL, or by node for forwarded sessions. */
+  readonly #links = new Map<string | number, Promise<void>>();
+  /** The sessions by node. The number is negated if the session is forwarded. */
+  readonly #live = new Map<number, Session>();
   #members: Member[] = [];
   /** URLs that have refused the token since their last welcome. */
   readonly #shut = new Set<string>();
@@ -61,7 +66,6 @@ export class Sessions {
 
   async run(): Promise<void> {
     for (const address of this.setup.seeds) this.#link(address, undefined, () => true);
-    if (this.setup.discovers) await Promise.all(this.setup.seeds.map((address) => this.#search(address)));
     while (this.#links.size > 0) await Promise.all(this.#links.values());
   }
 
@@ -69,6 +73,7 @@ export class Sessions {
     if (!this.setup.discovers) return;
     this.#members = [];
     for (const { node, url } of members) {
+      this.#start(node, () => this.#forward(node));
       try {
         const address = this.setup.credentials.follow(url, `node ${node}`);
         this.#members.push({ node, url: address.url });
@@ -81,59 +86,41 @@ export class Sessions {
   }
 
   #link(address: Address, node: number | undefined, isWanted: () => boolean): void {
-    if (this.#links.has(address.url)) return;
-    const keeping = this.#keep({ address, node, failures: 0, logged: "" }, isWanted);
-    this.#links.set(
-      address.url,
-      keeping.finally(() => this.#links.delete(address.url)),
-    );
+    this.#start(address.url, () => this.#keep({ address, node, failures: 0, logged: "" }, isWanted));
+  }
+
+  #start(key: string | number, loop: () => Promise<void>): void {
+    if (this.#links.has(key)) return;
+    const running = loop().finally(() => this.#links.delete(key));
+    this.#links.set(key, running);
   }
 
   async #keep(link: Link, isWanted: () => boolean): Promise<void> {
     const { signal } = this.setup;
     while (!signal.aborted && isWanted()) {
       if (this.#isNeeded(link)) await this.#serve(link);
-      await pause(backoffMs(link.failures++), signal);
+      const isForwarded = this.#members.some(({ node, url }) => url === link.address.url && this.#live.has(-node));
+      await pause(isForwarded ? REDIAL_MS : backoffMs(link.failures++), signal);
     }
   }
 
   /** False if the link's node has a session at another address or has left, unless a new node has this address. */
   #isNeeded({ node, address }: Link): boolean {
     if (node === undefined || this.#live.size === 0) return true;
-    if (this.setup.seeds.includes(address)) return this.#isMissing(node) || this.#isMissing(this.#ownerOf(address));
     return this.#members.some(
       (member) => !this.#live.has(member.node) && (member.node === node || member.url === address.url),
     );
   }
 
-  #isMissing(node: number | undefined): boolean {
-    return this.#members.some((member) => member.node === node && !this.#live.has(node));
-  }
-
-  /** Returns the node that advertises the address, unless several do. */
-  #ownerOf({ url }: Address): number | undefined {
-    const owners = this.#members.filter((member) => member.url === url);
-    return owners.length === 1 ? owners[0].node : undefined;
-  }
-
-  /** Looks for the nodes without a session behind a given address, which may be that of a load balancer. */
-  async #search(address: Address): Promise<void> {
-    const { credentials, newTaker, signal } = this.setup;
-    const found = new Set<Promise<void>>();
-    for (let tries = 0; !signal.aborted; await pause(backoffMs(tries++), signal)) {
-      if (!this.isServing || !this.#members.some(({ node }) => !this.#live.has(node))) continue;
-      if (this.#ownerOf(address) !== undefined) continue;
-      const session = new Session(address, credentials, newTaker());
-      const unlisten = onAbort(signal, () => void session.end());
-      const node = await session.identify().catch(() => undefined);
-      unlisten();
-      if (this.#isMissing(node)) {
-        const link = { address, node, failures: 0, logged: "" };
-        const serving: Promise<void> = this.#serve(link, session).finally(() => found.delete(serving));
-        found.add(serving);
-      } else await session.end();
+  /** Serves a member through the given addresses whenever it has no direct session. */
+  async #forward(node: number): Promise<void> {
+    const { seeds, signal } = this.setup;
+    const links = seeds.map((address) => ({ address, node, failures: 0, logged: "" }));
+    for (let tries = 4; ; tries++) {
+      await pause(backoffMs(tries), signal);
+      if (signal.aborted || !this.#members.some((member) => member.node === node)) return;
+      if (!this.#live.has(node)) await this.#serve(links[tries % links.length], node);
     }
-    await Promise.all(found);
   }
 
   #shutOut({ address }: Link, error: unknown): void {
@@ -141,12 +128,15 @@ export class Sessions {
     if (this.setup.seeds.every(({ url }) => this.#shut.has(url))) this.setup.fail(error);
   }
 
-  async #serve(link: Link, connected?: Session): Promise<void> {
+  async #serve(link: Link, target?: number): Promise<void> {
     const { credentials, hello, served, newTaker, log, signal, fail } = this.setup;
-    const session = connected ?? new Session(link.address, credentials, newTaker());
+    const session = new Session(link.address, credentials, newTaker());
     const { tokenVersion } = credentials;
     const unlisten = onAbort(signal, () => void session.drain(this.setup.drainMs));
+    const isReplaced = (): boolean => target !== undefined && this.#live.has(target);
     try {
+      if (target !== undefined) await session.forward(target).then(() => pause(HEAD_START_MS, signal));
+      if (isReplaced()) return;
       const node = await session.hello(hello).catch((error: unknown) => {
         if (isHopeless(error)) fail(error);
         throw error;
@@ -155,18 +145,20 @@ export class Sessions {
       this.#welcomed = true;
       this.#shut.delete(link.address.url);
       if (this.#live.has(node)) return;
-      this.#live.add(node);
+      const key = target === undefined ? node : -node;
+      void this.#live.get(-node)?.end();
+      this.#live.set(key, session);
       link.failures = 0;
       link.logged = "";
-      log.info(`serving ${served} at ${link.address.url}`);
+      log.info(`serving ${served} at ${link.address.url}${key < 0 ? ` for node ${node}` : ""}`);
       this.setup.welcomed();
-      await session.work((members) => this.#meet(members)).finally(() => this.#live.delete(node));
+      await session.work((members) => this.#meet(members)).finally(() => this.#live.delete(key));
     } catch (error) {
       if (isDenial(error) && credentials.reload() === tokenVersion) this.#shutOut(link, error);
       // Later the certificate may be about to be renewed.
       else if (session.isUntrusted && !this.#welcomed) this.#shutOut(link, new Unavailable(textOf(error)));
       const problem = error instanceof TroupeError ? `${link.address.url}: ${error.message}` : textOf(error);
-      if (!signal.aborted && problem !== link.logged) log.warn(`${problem}; retrying`);
+      if (!signal.aborted && !isReplaced() && problem !== link.logged) log.warn(`${problem}; retrying`);
       link.logged = problem;
     } finally {
       unlisten();

@@ -11,7 +11,6 @@ import io.troupe.internal.model.AggregateModel;
 import io.troupe.internal.wire.Address;
 import io.troupe.internal.wire.Answer;
 import io.troupe.internal.wire.Buffer;
-import io.troupe.internal.wire.Call;
 import io.troupe.internal.wire.Link;
 import io.troupe.internal.wire.Message;
 import java.io.IOException;
@@ -29,13 +28,14 @@ import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
 /**
- * Keeps a session with each node of the cluster. Each address has a thread that connects while a session is
- * missing.
+ * Keeps a session with each node of the cluster. Each address has a thread for a direct session, and each node one for
+ * a forwarded session, which it opens while the direct one is missing.
  */
 public final class Sessions {
     private static final Logger LOG = LoggerFactory.getLogger(Sessions.class);
     private static final int SILENCE_MS = 5000;
     private static final long STAY_MS = 500;
+    private static final long HEAD_START_MS = 600;
     private static final long DRAIN_MS = 300_000;
     private static final int HELLO_BYTES_MAX = 1000 << 10;
 
@@ -44,8 +44,13 @@ public final class Sessions {
     private final Map<String, AggregateModel> models = new LinkedHashMap<>();
     private final long budgetBytes;
     private final Buffer hello;
+
+    /** The sessions by node. The number is negated if the session is forwarded. */
     private final Map<Long, Session> open = new ConcurrentHashMap<>();
-    private final Set<Address> dialed = new HashSet<>();
+
+    /** The addresses and the numbers of nodes that have a thread. */
+    private final Set<Object> dialed = new HashSet<>();
+
     private final Set<Address> denied = ConcurrentHashMap.newKeySet();
     private final CompletableFuture<Void> welcomed = new CompletableFuture<>();
     private volatile Map<Long, Optional<Address>> members = Map.of();
@@ -78,7 +83,7 @@ public final class Sessions {
         if (models.isEmpty()) {
             welcomed.complete(null);
         } else {
-            seeds.forEach(this::attend);
+            seeds.forEach(address -> attend(address, () -> dial(address)));
         }
         return welcomed;
     }
@@ -105,7 +110,10 @@ public final class Sessions {
         }
         if (turns.has(4)) {
             members = turns.messages(4).stream().collect(Collectors.toMap(node -> node.number(1), this::addressOf));
-            members.values().forEach(address -> address.ifPresent(this::attend));
+            members.forEach((node, listed) -> {
+                listed.ifPresent(address -> attend(address, () -> dial(address)));
+                attend(node, () -> forward(node));
+            });
         }
     }
 
@@ -120,42 +128,38 @@ public final class Sessions {
         }
     }
 
-    private synchronized void attend(Address address) {
-        if (dialed.add(address)) {
-            settings.start("dial", () -> dial(address));
+    private synchronized void attend(Object goal, Runnable loop) {
+        if (dialed.add(goal)) {
+            settings.start("turns", loop);
         }
     }
 
-    private synchronized boolean keepsDialing(Address address) {
-        if (isStopped || !seeds.contains(address) && !members.containsValue(Optional.of(address))) {
-            dialed.remove(address);
+    private synchronized boolean keepsDialing(Object goal) {
+        if (isStopped || !seeds.contains(goal) && !members.containsKey(goal) && listedAt(goal).isEmpty()) {
+            dialed.remove(goal);
         }
-        return dialed.contains(address);
+        return dialed.contains(goal);
     }
 
-    /** An address that is not exactly one node's may be a load balancer, and so lead to any node. */
-    private boolean mayLeadToMissingNode(Address address) {
-        Map<Long, Optional<Address>> known = members;
-        List<Long> advertisers = known.keySet().stream()
-                .filter(node -> known.get(node).equals(Optional.of(address)))
+    private List<Long> listedAt(Object address) {
+        return members.entrySet().stream()
+                .filter(member -> member.getValue().equals(Optional.of(address)))
+                .map(Map.Entry::getKey)
                 .toList();
-        return open.isEmpty() || !open.keySet().containsAll(advertisers.size() == 1 ? advertisers : known.keySet());
     }
 
     private void dial(Address address) {
         String logged = "";
-        int attempts = 0;
-        while (keepsDialing(address)) {
-            if (!mayLeadToMissingNode(address)) {
-                attempts = 0;
-                logged = "";
-                Threads.pause(50);
-                continue;
-            }
+        long node = 0;
+        for (int attempts = 0; keepsDialing(address); attempts++) {
+            List<Long> listed = listedAt(address);
             String token = settings.endpoint().token();
             try {
-                connect(address);
-                denied.remove(address);
+                if (!open.keySet().containsAll(listed.isEmpty() ? List.of(node) : listed)) {
+                    node = connect(address, 0);
+                    attempts = 0;
+                    logged = "";
+                }
             } catch (IOException | UncheckedIOException | TroupeException e) {
                 checkHopeful(address, e, token);
                 if (!logged.equals(Link.describe(e))) {
@@ -163,7 +167,29 @@ public final class Sessions {
                     LOG.warn("{}: {}; retrying", address, logged);
                 }
             }
-            Threads.pause(Threads.backoffMs(attempts++));
+            boolean isForwarded = listed.stream().anyMatch(one -> open.containsKey(-one));
+            Threads.pause(isForwarded ? SILENCE_MS : Threads.backoffMs(attempts));
+        }
+    }
+
+    /** Serves a node through the given addresses whenever it has no direct session. */
+    private void forward(long node) {
+        Set<Address> logged = new HashSet<>();
+        for (int attempts = 4; keepsDialing(node); attempts++) {
+            Threads.pause(Threads.backoffMs(attempts));
+            Address address = seeds.get(attempts % seeds.size());
+            String token = settings.endpoint().token();
+            try {
+                if (!open.containsKey(node) && !isStopped) {
+                    connect(address, node);
+                }
+                logged.clear();
+            } catch (IOException | UncheckedIOException | TroupeException e) {
+                checkHopeful(address, e, token);
+                if (logged.add(address)) {
+                    LOG.warn("node {} through {}: {}; retrying", node, address, Link.describe(e));
+                }
+            }
         }
     }
 
@@ -182,41 +208,49 @@ public final class Sessions {
         }
     }
 
-    private void connect(Address address) throws IOException {
+    /** Opens a session, which is forwarded to the target unless that is 0, and serves it. Returns its node. */
+    private long connect(Address address, long target) throws IOException {
         Link link = new Link(address, settings.endpoint(), SILENCE_MS);
-        boolean isKept = false;
         try {
-            Buffer presence =
-                    new Buffer().message(1, new Call(Call.Kind.CLUSTER, "", "", "presence", Buffer.EMPTY).fields());
-            if (!open.isEmpty()
-                    && open.containsKey(exchange(link, presence).message().number(2))) {
-                return;
+            if (target != 0) {
+                link.send(0, Session.message("forward", new Buffer().number(1, target), false));
+                Answer answer = link.receive().first();
+                if (answer.code() != Code.OK) {
+                    throw new IOException(answer.error());
+                }
+                if (Threads.await(() -> isStopped || open.containsKey(target), HEAD_START_MS)) {
+                    return target;
+                }
             }
             JsonNode welcome = Json.parse(exchange(link, hello).payload());
             long node = welcome.path("node").asLong();
             if (!welcome.path("timers").asBoolean()) {
                 throw new IOException("the node is too old for this package; upgrade it");
             }
+            denied.remove(address);
             Session session = new Session(
                     this, link, welcome.path("session").asLong(), new Turns(models, settings.turnTimeoutMs()));
-            isKept = register(node, session);
-            if (isKept) {
-                LOG.info("serving {} at {}", String.join(", ", models.keySet()), address);
-                settings.start("turns-" + node, () -> serve(address, node, session));
-                welcomed.complete(null);
+            long key = target == 0 ? node : -node;
+            if (register(key, session)) {
+                serve(address, key, session);
             } else {
                 session.bye();
                 link.receive();
             }
+            return node;
         } finally {
-            if (!isKept) {
-                link.close();
-            }
+            link.close();
         }
     }
 
-    private synchronized boolean register(long node, Session session) {
-        return !isStopped && open.putIfAbsent(node, session) == null;
+    /** Returns false if the node has a direct session already. A direct session ends a forwarded one. */
+    private synchronized boolean register(long key, Session session) {
+        if (isStopped || open.containsKey(Math.abs(key))) {
+            return false;
+        }
+        Optional.ofNullable(open.get(-key)).ifPresent(forwarded -> Threads.POOL.execute(forwarded::bye));
+        open.put(key, session);
+        return true;
     }
 
     private static Answer exchange(Link link, Buffer message) throws IOException {
@@ -224,7 +258,9 @@ public final class Sessions {
         return link.receive().first().checked();
     }
 
-    private void serve(Address address, long node, Session session) {
+    private void serve(Address address, long key, Session session) {
+        LOG.info("serving {} at {}{}", String.join(", ", models.keySet()), address, key < 0 ? " for node " + -key : "");
+        welcomed.complete(null);
         try {
             session.run();
         } catch (IOException | UncheckedIOException | TroupeException e) {
@@ -232,8 +268,7 @@ public final class Sessions {
                 LOG.warn("{}: {}; reconnecting", address, Link.describe(e));
             }
         } finally {
-            session.close();
-            open.remove(node);
+            open.remove(key);
         }
     }
 
