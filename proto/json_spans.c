@@ -83,6 +83,13 @@ void pr_json_begin_part(struct pr_buffer *out, struct rt_bytes key)
 	pr_buffer_add(out, ":", key.size > 0);
 }
 
+static bool spans_is_index(struct rt_bytes part, size_t index)
+{
+	char digits[24];
+	snprintf(digits, sizeof(digits), "%zu", index);
+	return rt_bytes_is(part, digits);
+}
+
 void pr_json_rename(struct rt_bytes value, struct rt_bytes path, struct rt_bytes name,
 	struct pr_buffer *out, struct rt_arena *arena)
 {
@@ -95,10 +102,11 @@ void pr_json_rename(struct rt_bytes value, struct rt_bytes path, struct rt_bytes
 	const struct rt_bytes first =
 		dot != NULL ? rt_bytes_of(path.data, (size_t)(dot - path.data)) : path;
 	pr_buffer_str(out, parts.has_keys ? "{" : "[");
-	while (pr_json_parts_next(&parts)) {
+	for (size_t i = 0; pr_json_parts_next(&parts); i++) {
 		const struct rt_bytes key = pr_json_plain(parts.key, arena);
-		const bool matches =
-			parts.has_keys && (rt_bytes_is(first, "*") || rt_bytes_equal(key, first));
+		const bool matches = parts.has_keys
+					     ? rt_bytes_is(first, "*") || rt_bytes_equal(key, first)
+					     : name.size == 0 && spans_is_index(first, i);
 		/* A key may have dots itself. */
 		const bool is_last = (matches && dot == NULL) || rt_bytes_equal(key, path);
 		if (is_last && name.size == 0) {
@@ -106,9 +114,9 @@ void pr_json_rename(struct rt_bytes value, struct rt_bytes path, struct rt_bytes
 		}
 		pr_json_begin_part(out, is_last ? name : parts.key);
 		const struct rt_bytes inner =
-			!parts.has_keys       ? path
-			: matches && !is_last ? rt_bytes_of(dot + 1, path.size - first.size - 1)
-					      : (struct rt_bytes){0};
+			matches && !is_last ? rt_bytes_of(dot + 1, path.size - first.size - 1)
+			: parts.has_keys    ? (struct rt_bytes){0}
+					    : path;
 		pr_json_rename(parts.value, inner, name, out, arena);
 	}
 	pr_buffer_str(out, parts.has_keys ? "}" : "]");

@@ -42,7 +42,8 @@ struct rt_bytes pr_json_child(struct rt_bytes value, struct rt_bytes name, struc
  * and then the quoted key with a colon, if there is one. */
 void pr_json_begin_part(struct pr_buffer *out, struct rt_bytes key);
 /* Appends the value, with the members at a path such as "lines.note" renamed to the quoted key
- * `name`, or left out if that is empty. A path passes through arrays, and "*" matches any key. */
+ * `name`, or left out if that is empty. A path passes through arrays, and "*" matches any key.
+ * If `name` is empty, an index selects one item of an array. */
 void pr_json_rename(struct rt_bytes value, struct rt_bytes path, struct rt_bytes name,
 	struct pr_buffer *out, struct rt_arena *arena);
 /* Moves the buffer's content into the arena, with a NUL after it. The buffer keeps its memory. */

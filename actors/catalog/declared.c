@@ -135,7 +135,7 @@ static rt_err declared_build(
 	RT_TRY(declared_pack(one, &bare, info));
 	Troupe__Work__Type *said =
 		RT_MUST(troupe__work__type__unpack(&allocator, one->packed.size, one->packed.data));
-	RT_TRY(ac_declared_check(said, info));
+	RT_TRY(ac_declared_check(said, &one->arena, info));
 	one->aggregate = declared_aggregate(&one->arena, said);
 	one->type = (struct ac_type){.aggregate = &one->aggregate,
 		.from = "workers",

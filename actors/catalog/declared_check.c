@@ -286,7 +286,7 @@ static rt_err declared_check_note(
 				 field, most);
 }
 
-rt_err ac_declared_check(Troupe__Work__Type *type, struct rt_errinfo *info)
+rt_err ac_declared_check(Troupe__Work__Type *type, struct rt_arena *arena, struct rt_errinfo *info)
 {
 	RT_TRY(declared_check_note("code", type->code, NOTE_MAX, info));
 	RT_TRY(declared_check_note("label (TROUPE_RELEASE)", type->label, NOTE_MAX, info));
@@ -301,7 +301,7 @@ rt_err ac_declared_check(Troupe__Work__Type *type, struct rt_errinfo *info)
 				info, RT_E_INVAL, "event \"%.80s\"", type->events[i]->name);
 		}
 	}
-	RT_TRY(ac_personal_check(type, info));
+	RT_TRY(ac_personal_check(type, arena, info));
 	RT_TRY(declared_check_signatures(type, "command", type->commands, type->n_commands, info));
 	RT_TRY(ac_never_alone_check(type, info));
 	return declared_check_signatures(type, "query", type->queries, type->n_queries, info);

@@ -10,6 +10,27 @@ struct ac_personal ac_type_personal(const struct ac_type *type)
 	return (struct ac_personal){type->personal, type->personal_count};
 }
 
+struct ac_by ac_mark_by(const Troupe__Work__Personal *mark)
+{
+	struct ac_by by = {.name = mark->by};
+	if (strncmp(by.name, "$.", 2) == 0 || strncmp(by.name, "./", 2) == 0) {
+		return (struct ac_by){by.name + 2, by.name[0] == '$' ? AC_BY_TOP : AC_BY_LEVEL, 0};
+	}
+	while (strncmp(by.name, "../", 3) == 0) {
+		by = (struct ac_by){by.name + 3, AC_BY_LEVEL, by.level + 1};
+	}
+	return by;
+}
+
+static bool personal_is_same_field(
+	const Troupe__Work__Personal *one, const Troupe__Work__Personal *other)
+{
+	return one->version == other->version && strcmp(one->field, other->field) == 0 &&
+	       strcmp(one->event, other->event) == 0 &&
+	       (one->route[0] == '\0' || other->route[0] == '\0' ||
+		       strcmp(one->route, other->route) == 0);
+}
+
 void ac_personal_merge(struct ac_personal *all, struct ac_personal older, bool can_end)
 {
 	const size_t newer = all->count;
@@ -19,9 +40,7 @@ void ac_personal_merge(struct ac_personal *all, struct ac_personal older, bool c
 		bool has = false;
 		for (size_t k = 0; !has && k < newer; k++) {
 			has = (can_end || !ac_mark_is_ended(all->marks[k])) &&
-			      all->marks[k]->version == mark->version &&
-			      strcmp(all->marks[k]->field, mark->field) == 0 &&
-			      strcmp(all->marks[k]->event, mark->event) == 0;
+			      personal_is_same_field(all->marks[k], mark);
 		}
 		all->marks[all->count] = older.marks[i];
 		all->count += !has;
@@ -61,7 +80,7 @@ static rt_err personal_check_type(const struct ac_type *type, struct rt_errinfo 
 	Troupe__Work__Type *declared = ac_module_declaration(type->aggregate, &arena);
 	declared->personal = type->personal;
 	declared->n_personal = type->personal_count;
-	const rt_err err = ac_declared_check(declared, info);
+	const rt_err err = ac_declared_check(declared, &arena, info);
 	rt_arena_done(&arena);
 	return err == RT_OK ? err : rt_errinfo_wrap(info, err, "type %s", type->aggregate->name);
 }

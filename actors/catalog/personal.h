@@ -8,6 +8,7 @@
 #define ACTORS_CATALOG_PERSONAL_H
 
 #include "actors/catalog/declared.h"
+#include "runtime/base/arena.h"
 
 #define AC_PERSONAL_MAX 512u /* most personal fields in one type */
 
@@ -18,7 +19,7 @@ struct ac_personal {
 struct ac_personal ac_type_personal(const struct ac_type *type);
 /* Adds each field of `older` that `all` does not have yet. all->marks is malloc'd, and borrows its
  * items. An item with the subject TROUPE_PERSONAL_NOBODY (no longer personal) overrides older items
- * for its field only if `can_end` is set. */
+ * for its field only if `can_end` is set. Two different routes count as two fields. */
 void ac_personal_merge(struct ac_personal *all, struct ac_personal older, bool can_end);
 
 static inline bool ac_mark_is_ended(const Troupe__Work__Personal *mark)
@@ -32,6 +33,19 @@ static inline bool ac_mark_is_of_metadata(const Troupe__Work__Personal *mark)
 	return strcmp(mark->event, TROUPE_PERSONAL_METADATA) == 0;
 }
 
+/* A marker's `by`, which says where the person's id is. */
+struct ac_by {
+	const char *name; /* without its prefix; empty for the entity's id */
+	enum {
+		AC_BY_NEAREST, /* "who" */
+		AC_BY_TOP,     /* "$.who" */
+		AC_BY_LEVEL    /* "./who", "../who", "../../who" */
+	} place;
+	uint32_t
+		level; /* how many objects above the marked field's own; lists and maps do not count */
+};
+struct ac_by ac_mark_by(const Troupe__Work__Personal *mark);
+
 /* Validates the table that a module exports, and adds it to the module's aggregates. */
 RT_NODISCARD rt_err ac_registry_add_personal(
 	struct ac_registry *registry, const struct troupe_personal *table, struct rt_errinfo *info);
@@ -42,8 +56,10 @@ void ac_registry_set_sender_kinds(struct ac_registry *registry, const char *cons
 bool ac_registry_has_sender_kind(const struct ac_registry *registry, struct rt_bytes kind);
 
 /* Checks type->personal against the type's events, whose messages must be sorted, and fills in
- * versions that were left at 0 (schema_personal.c). */
-RT_NODISCARD rt_err ac_personal_check(Troupe__Work__Type *type, struct rt_errinfo *info);
+ * versions that were left at 0 (schema_personal.c). With JSON, a path that names a member of a union
+ * or tuple becomes a plain path and a route, which are allocated in `arena`. */
+RT_NODISCARD rt_err ac_personal_check(
+	Troupe__Work__Type *type, struct rt_arena *arena, struct rt_errinfo *info);
 
 /* Removes the first component from a path such as "lines.note", and returns it. */
 static inline struct rt_bytes ac_path_take(struct rt_bytes *path)
@@ -54,6 +70,15 @@ static inline struct rt_bytes ac_path_take(struct rt_bytes *path)
 	*path = dot != NULL ? rt_bytes_of(dot + 1, path->size - part.size - 1)
 			    : (struct rt_bytes){0};
 	return part;
+}
+
+static inline bool ac_path_part_is_index(struct rt_bytes part)
+{
+	size_t digits = 0;
+	while (digits < part.size && part.data[digits] >= '0' && part.data[digits] <= '9') {
+		digits++;
+	}
+	return digits == part.size && digits > 0 && digits <= 9;
 }
 
 #endif

@@ -4,57 +4,231 @@
 #include "actors/catalog/personal.h"
 #include "actors/catalog/schema_core.h"
 #include "proto/metadata.h"
+#include "runtime/base/assert.h"
 
 #define TEXT_MAX 4096u
 
-/* The field at the end of a path such as "lines.note". */
+/* The search for a marker's field in the declaration of its event. */
 struct personal_leaf {
-	struct ac_form form;
+	json_t *route;
+	struct ac_by by;
+	struct ac_form form; /* of the field */
 	/* the enclosing message; NULL within a map, or if unknown */
 	const Troupe__Work__Shape *shape;
+	bool is_undeclared; /* the field is within a value of the type "any" */
+	uint32_t levels;    /* the number of objects around the field, including the event */
+	bool has_id;        /* one of those objects has the id that `by` names */
 };
 
-static const Troupe__Work__Field *personal_field(
-	const Troupe__Work__Shape *shape, struct rt_bytes name)
+/* ---- routes ---- */
+
+/* Returns the size of the component at the start of `path` if it has the form "name[key=value]" and
+ * another follows, or else 0. The value may contain dots. */
+static size_t personal_member_size(const char *path)
 {
-	for (size_t i = 0; i < shape->n_fields; i++) {
-		if (rt_bytes_is(name, shape->fields[i]->name)) {
-			return shape->fields[i];
-		}
-	}
-	return NULL;
+	const char *open = path + strcspn(path, ".["), *close = strchr(open, ']');
+	return open[0] == '[' && close != NULL && close[1] == '.' &&
+			       memchr(open, '=', (size_t)(close - open)) != NULL
+		       ? (size_t)(close + 1 - path)
+		       : 0;
 }
 
-static bool personal_find(struct ac_form form, struct rt_bytes path, struct personal_leaf *out)
+/* Returns the route of a path. If `plain` is not NULL, the path may name members, as in
+ * "pay[kind=card].no" and "pair.1.name", and `plain` gets the path without them. */
+static json_t *personal_route_of(const char *path, struct pr_buffer *plain)
 {
-	if (path.size == 0 || form.kind == AC_FORM_ANY) {
-		out->form = form;
-		out->shape = path.size == 0 ? out->shape : NULL;
+	json_t *route = RT_MUST(json_array());
+	while (path[0] != '\0') {
+		const size_t member = plain != NULL ? personal_member_size(path) : 0;
+		const struct rt_bytes name =
+			rt_bytes_of(path, strcspn(path, member > 0 ? "[" : "."));
+		if (plain != NULL && ac_path_part_is_index(name)) {
+			json_array_append_new(route, json_integer(strtol(path, NULL, 10)));
+		} else {
+			json_array_append_new(route, json_true());
+			json_array_append_new(route,
+				rt_bytes_is(name, "*") ? json_null()
+						       : json_stringn_nocheck(path, name.size));
+			if (plain != NULL) {
+				pr_buffer_printf(plain, "%s%.*s", plain->size > 0 ? "." : "",
+					RT_BYTES_ARG(name));
+			}
+		}
+		if (member > 0) {
+			const char *key = path + name.size + 1, *value = strchr(key, '=') + 1;
+			json_array_append_new(route, json_true());
+			json_array_append_new(
+				route, json_pack("{s%s%}", key, (size_t)(value - 1 - key), value,
+					       (size_t)(path + member - 1 - value)));
+		}
+		path += member > 0 ? member : name.size;
+		path += path[0] == '.';
+	}
+	return route;
+}
+
+/* Returns false if a field of this form cannot have the value that a condition asks for. */
+static bool personal_may_be(struct ac_form form, const json_t *wanted)
+{
+	const char *text = json_is_string(wanted) ? json_string_value(wanted) : "";
+	bool may = json_is_null(wanted) ||
+		   (form.kind != AC_FORM_CONSTANTS && form.kind != AC_FORM_ENUM);
+	for (size_t i = 0; !may && i < json_array_size(wanted); i++) {
+		may = personal_may_be(form, json_array_get(wanted, i));
+	}
+	for (size_t i = 0; !may && form.kind == AC_FORM_CONSTANTS && i < form.field->n_constants;
+		i++) {
+		may = ac_json_is(wanted, form.field->constants[i]) ||
+		      strcmp(text, form.field->constants[i]) == 0;
+	}
+	for (size_t i = 0;
+		!may && form.kind == AC_FORM_ENUM && i < form.type->enums[form.index]->n_values;
+		i++) {
+		may = strcmp(text, form.type->enums[form.index]->values[i]) == 0;
+	}
+	return may;
+}
+
+static bool personal_may_meet(struct ac_form form, json_t *condition)
+{
+	bool may = form.kind == AC_FORM_SHAPE;
+	for (void *at = json_object_iter(condition); may && at != NULL;
+		at = json_object_iter_next(condition, at)) {
+		const Troupe__Work__Field *field =
+			ac_shape_field(form.type->messages[form.index], json_object_iter_key(at));
+		may = field != NULL &&
+		      personal_may_be(ac_form_of(form.type, field), json_object_iter_value(at));
+	}
+	return may;
+}
+
+static bool personal_is_id(const Troupe__Work__Type *type, const Troupe__Work__Field *field)
+{
+	const struct ac_form form = ac_form_of(type, field);
+	return field != NULL && !field->repeated &&
+	       (form.kind == AC_FORM_ANY || form.kind == AC_FORM_UNION ||
+		       (form.kind == AC_FORM_SCALAR && form.index != PROTOBUF_C_TYPE_BOOL &&
+			       form.index != PROTOBUF_C_TYPE_FLOAT &&
+			       (form.index != PROTOBUF_C_TYPE_BYTES || !type->protobuf)));
+}
+
+static bool personal_find(struct ac_form form, size_t at, struct personal_leaf *leaf);
+
+static bool personal_find_in_list(struct ac_form form, size_t at, struct personal_leaf *leaf)
+{
+	const json_t *step = json_array_get(leaf->route, at);
+	const size_t count = form.field->n_tuple, next = json_is_true(step) ? at : at + 1;
+	bool found = false;
+	if (count == 0 && json_is_integer(step)) {
+		/* An index means an item of a tuple, so the route has to pass through this list. */
+		json_array_insert_new(leaf->route, at, json_array());
+		found = personal_find(ac_form_item(form), next, leaf);
+		if (!found) {
+			json_array_remove(leaf->route, at);
+		}
+	} else if (count == 0) {
+		found = personal_find(ac_form_item(form), next, leaf);
+	}
+	/* An index is no name, even if another item of the tuple may have any fields. */
+	const char *name = json_string_value(json_array_get(leaf->route, at + 1));
+	if (json_is_true(step) && name != NULL && ac_path_part_is_index(rt_bytes_str(name))) {
+		return found;
+	}
+	for (size_t i = 0; !found && i < count; i++) {
+		found = (!json_is_integer(step) || json_integer_value(step) == (json_int_t)i) &&
+			personal_find(ac_form_of(form.type, form.field->tuple[i]), next, leaf);
+	}
+	return found;
+}
+
+static bool personal_find_in_object(struct ac_form form, size_t at, struct personal_leaf *leaf)
+{
+	const Troupe__Work__Shape *shape = leaf->shape = form.type->messages[form.index];
+	const Troupe__Work__Field *field =
+		ac_shape_field(shape, json_string_value(json_array_get(leaf->route, at)));
+	if (field == NULL || !personal_find(ac_form_of(form.type, field), at + 1, leaf)) {
+		return false;
+	}
+	if (leaf->by.place == AC_BY_NEAREST ||
+		(leaf->by.place == AC_BY_LEVEL && leaf->by.level == leaf->levels)) {
+		leaf->has_id |= personal_is_id(form.type, ac_shape_field(shape, leaf->by.name));
+	}
+	leaf->levels++;
+	return true;
+}
+
+/* Follows leaf->route from its step `at`, to the first declared field that it reaches. */
+static bool personal_find(struct ac_form form, size_t at, struct personal_leaf *leaf)
+{
+	json_t *step = json_array_get(leaf->route, at);
+	if (step == NULL || form.kind == AC_FORM_ANY) {
+		leaf->form = form;
+		leaf->is_undeclared = step != NULL;
+		leaf->shape = step == NULL ? leaf->shape : NULL;
 		return true;
 	}
-	const Troupe__Work__Field *field = form.field;
-	const size_t nested = form.kind == AC_FORM_UNION  ? field->n_choices
-			      : form.kind == AC_FORM_LIST ? field->n_tuple
-							  : 0;
-	for (size_t i = 0; i < nested; i++) {
-		if (personal_find(
-			    ac_form_of(form.type, (form.kind == AC_FORM_UNION ? field->choices
-									      : field->tuple)[i]),
-			    path, out)) {
+	for (size_t i = 0; form.kind == AC_FORM_UNION && i < form.field->n_choices; i++) {
+		if (personal_find(ac_form_of(form.type, form.field->choices[i]), at, leaf)) {
 			return true;
 		}
 	}
-	if (form.kind == AC_FORM_LIST && nested == 0) {
-		return personal_find(ac_form_item(form), path, out);
+	switch (json_typeof(step)) {
+	case JSON_STRING:
+		return form.kind == AC_FORM_SHAPE && personal_find_in_object(form, at, leaf);
+	case JSON_OBJECT:
+		return personal_may_meet(form, step) && personal_find(form, at + 1, leaf);
+	case JSON_NULL:
+		leaf->shape = NULL;
+		return form.kind == AC_FORM_MAP && personal_find(ac_form_item(form), at + 1, leaf);
+	default:
+		return form.kind == AC_FORM_LIST
+			       ? personal_find_in_list(form, at, leaf)
+			       : form.kind != AC_FORM_UNION && json_is_true(step) &&
+					 personal_find(form, at + 1, leaf);
 	}
-	const struct rt_bytes name = ac_path_take(&path);
-	out->shape = form.kind == AC_FORM_SHAPE ? form.type->messages[form.index] : NULL;
-	if (form.kind == AC_FORM_MAP) {
-		return rt_bytes_is(name, "*") && personal_find(ac_form_item(form), path, out);
-	}
-	field = out->shape != NULL ? personal_field(out->shape, name) : NULL;
-	return field != NULL && personal_find(ac_form_of(form.type, field), path, out);
 }
+
+/* Searches along `route`, which `leaf` then owns. */
+static bool personal_follow(struct ac_form event, json_t *route, struct personal_leaf *leaf)
+{
+	json_decref(leaf->route);
+	*leaf = (struct personal_leaf){.route = route, .by = leaf->by};
+	return personal_find(event, 0, leaf);
+}
+
+/* Finds a marker's field. If its path names a member, rewrites it as a plain path and a route. A
+ * declared field whose name only looks like that comes first. */
+static bool personal_resolve(struct ac_form event, Troupe__Work__Personal *mark,
+	struct rt_arena *arena, struct personal_leaf *leaf)
+{
+	if (mark->route[0] != '\0' && !event.type->protobuf) {
+		return personal_follow(event, json_loads(mark->route, 0, NULL), leaf);
+	}
+	bool found = personal_follow(event, personal_route_of(mark->field, NULL), leaf);
+	if (event.type->protobuf || (found && !leaf->is_undeclared)) {
+		return found;
+	}
+	struct pr_buffer plain = {0};
+	json_t *route = personal_route_of(mark->field, &plain);
+	bool has_condition = false;
+	for (size_t i = 0; i < json_array_size(route); i++) {
+		has_condition = has_condition || json_is_object(json_array_get(route, i));
+	}
+	/* Without a declaration, digits may be an index or a key, and ac_fields_find takes both. */
+	if ((!found || has_condition) &&
+		(found = personal_follow(event, json_incref(route), leaf))) {
+		char *text = RT_MUST(json_dumps(route, JSON_COMPACT));
+		mark->route = RT_MUST(rt_arena_copy(arena, text, strlen(text) + 1));
+		pr_buffer_add(&plain, "", 1);
+		mark->field = RT_MUST(rt_arena_copy(arena, plain.data, plain.size));
+		free(text);
+	}
+	json_decref(route);
+	pr_buffer_clear(&plain);
+	return found;
+}
+
+/* ---- checks ---- */
 
 static bool personal_is_text(struct ac_form form)
 {
@@ -116,21 +290,14 @@ static struct ac_form personal_event_form(
 		.index = shape != NULL ? ac_declared_shape(type, shape->name) : 0};
 }
 
-static bool personal_is_id(const Troupe__Work__Type *type, const Troupe__Work__Field *field)
+static bool personal_has_by(const Troupe__Work__Type *type, const struct personal_leaf *leaf)
 {
-	const struct ac_form form = ac_form_of(type, field);
-	return field != NULL && !field->repeated &&
-	       (form.kind == AC_FORM_ANY || form.kind == AC_FORM_UNION ||
-		       (form.kind == AC_FORM_SCALAR && form.index != PROTOBUF_C_TYPE_BOOL &&
-			       form.index != PROTOBUF_C_TYPE_FLOAT &&
-			       (form.index != PROTOBUF_C_TYPE_BYTES || !type->protobuf)));
-}
-
-static bool personal_has_by(
-	const Troupe__Work__Type *type, const struct personal_leaf *leaf, const char *by)
-{
-	bool found = leaf->form.kind == AC_FORM_ANY && leaf->shape == NULL;
-	if (ac_shape_field(leaf->shape, by) != NULL) {
+	const char *by = leaf->by.name;
+	bool found = leaf->has_id || (leaf->form.kind == AC_FORM_ANY && leaf->shape == NULL);
+	if (leaf->by.place == AC_BY_LEVEL) {
+		return leaf->has_id || leaf->is_undeclared;
+	}
+	if (leaf->by.place == AC_BY_NEAREST && ac_shape_field(leaf->shape, by) != NULL) {
 		return personal_is_id(type, ac_shape_field(leaf->shape, by));
 	}
 	for (size_t i = 0; !found && i < type->n_events; i++) {
@@ -148,14 +315,30 @@ static bool personal_has_by(
 
 static rt_err personal_check_names(const Troupe__Work__Personal *mark, struct rt_errinfo *info)
 {
+	const struct ac_by by = ac_mark_by(mark);
+	uint32_t levels = 0;
+	for (struct rt_bytes path = rt_bytes_str(mark->field); path.size > 0;) {
+		const struct rt_bytes part = ac_path_take(&path);
+		levels += !rt_bytes_is(part, "*");
+	}
+	if (strchr(by.name, '.') != NULL || (by.place != AC_BY_NEAREST && by.name[0] == '\0') ||
+		(by.level > 0 && (by.level >= levels || ac_mark_is_of_metadata(mark)))) {
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"`by` is \"%.64s\", but must be a name without dots, after \"$.\" for the "
+			"top "
+			"of the event, \"./\" for the field's own object, or \"../\" for each "
+			"object "
+			"above that",
+			mark->by);
+	}
 	return strlen(mark->field) + strlen(mark->by) + strlen(mark->stand_in) <= TEXT_MAX &&
-			       strchr(mark->by, '.') == NULL &&
 			       (ac_mark_is_ended(mark) ||
 				       ac_type_name_is_good(rt_bytes_str(mark->subject)))
 		       ? RT_OK
 		       : rt_errinfo_set(info, RT_E_INVAL,
-				 "the subject must match [a-z][a-z0-9_-]{0,31}, `by` must be a "
-				 "name without dots, and the stand-in must be shorter than 4 KiB");
+				 "the subject must match [a-z][a-z0-9_-]{0,31}, and the stand-in "
+				 "must "
+				 "be shorter than 4 KiB");
 }
 
 /* Checks that the names in a marker's route, if it has one, spell its field. */
@@ -170,7 +353,7 @@ static rt_err personal_check_route(const Troupe__Work__Personal *mark, struct rt
 			fits = rt_bytes_is(ac_path_take(&path),
 				json_is_null(step) ? "*" : json_string_value(step));
 		} else {
-			fits = !json_is_real(step) && !json_is_boolean(step);
+			fits = !json_is_real(step) && !json_is_false(step);
 		}
 	}
 	json_decref(steps);
@@ -195,10 +378,10 @@ static rt_err personal_check_key(Troupe__Work__Personal *mark, struct rt_errinfo
 	return personal_check_names(mark, info);
 }
 
-static rt_err personal_check_mark(
-	const Troupe__Work__Type *type, Troupe__Work__Personal *mark, struct rt_errinfo *info)
+static rt_err personal_check_mark(const Troupe__Work__Type *type, Troupe__Work__Personal *mark,
+	struct rt_arena *arena, struct rt_errinfo *info)
 {
-	struct personal_leaf leaf = {0};
+	struct personal_leaf leaf = {.by = ac_mark_by(mark)};
 	size_t index = 0;
 	if (ac_mark_is_of_metadata(mark)) {
 		return personal_check_key(mark, info);
@@ -220,16 +403,20 @@ static rt_err personal_check_mark(
 	}
 	RT_TRY(personal_check_names(mark, info));
 	RT_TRY(personal_check_route(mark, info));
-	if (!personal_find(personal_event_form(type, index, mark->version),
-		    rt_bytes_str(mark->field), &leaf)) {
+	const bool found = personal_resolve(
+		personal_event_form(type, index, mark->version), mark, arena, &leaf);
+	json_decref(leaf.route);
+	if (!found) {
 		return rt_errinfo_set(info, RT_E_INVAL, "version %u of the event has no such field",
 			mark->version);
 	}
-	if (mark->by[0] != '\0' && !personal_has_by(type, &leaf, mark->by)) {
+	if (mark->by[0] != '\0' && !personal_has_by(type, &leaf)) {
 		return rt_errinfo_set(info, RT_E_INVAL,
-			"`by` is \"%.64s\", but no text or integer field has that name, beside "
-			"this one or at the top of an event",
-			mark->by);
+			"`by` is \"%.64s\", but no text or integer field has that name %s",
+			mark->by,
+			leaf.by.place != AC_BY_NEAREST ? "there"
+						       : "beside this one, in an object around it, "
+							 "or at the top of an event");
 	}
 	return ac_mark_is_ended(mark) ? RT_OK : personal_check_stand_in(mark, &leaf, info);
 }
@@ -261,7 +448,7 @@ static rt_err personal_check_versions(const Troupe__Work__Type *type,
 	return RT_OK;
 }
 
-rt_err ac_personal_check(Troupe__Work__Type *type, struct rt_errinfo *info)
+rt_err ac_personal_check(Troupe__Work__Type *type, struct rt_arena *arena, struct rt_errinfo *info)
 {
 	if (type->n_personal > AC_PERSONAL_MAX) {
 		return rt_errinfo_set(info, RT_E_INVAL,
@@ -269,7 +456,7 @@ rt_err ac_personal_check(Troupe__Work__Type *type, struct rt_errinfo *info)
 			AC_PERSONAL_MAX);
 	}
 	for (size_t i = 0; i < type->n_personal; i++) {
-		if (personal_check_mark(type, type->personal[i], info) != RT_OK) {
+		if (personal_check_mark(type, type->personal[i], arena, info) != RT_OK) {
 			return rt_errinfo_wrap(info, RT_E_INVAL,
 				"personal field \"%.80s\" of event \"%.80s\"",
 				type->personal[i]->field, type->personal[i]->event);

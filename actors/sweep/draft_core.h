@@ -37,6 +37,9 @@ struct ac_draft {
 		/* `missed`: the field had a value before any event named the person that it belongs
 		 * to */
 		bool known, missed;
+		/* Such a value had an id in an object around it, which the first person named may
+		 * contradict. */
+		bool is_unconfirmed;
 	} * owners;
 	struct ps_pid_table texts, names;
 	struct ac_splices splices;

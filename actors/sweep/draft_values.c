@@ -111,8 +111,8 @@ static rt_err draft_search(struct draft_visit *visit, struct ac_fields message,
 	void (*each)(void *arg, const struct ac_value *value))
 {
 	const struct ac_fields_search search = {visit->json[0] != '\0', each, visit};
-	if (visit->mark != NULL && visit->mark->route[0] != '\0' && message.descriptor == NULL) {
-		ac_fields_follow(message, visit->mark->route, &search);
+	if (visit->mark != NULL) {
+		ac_fields_find_marked(message, visit->mark, &search);
 	} else {
 		ac_fields_find(message, rt_bytes_str(visit->field), &search);
 	}
@@ -129,33 +129,81 @@ static bool draft_hides_id(const struct ac_draft *draft, const Troupe__Work__Per
 {
 	for (size_t i = 0; mark->by[0] != '\0' && i < draft->personal.count; i++) {
 		const char *field = draft->personal.marks[i]->field, *dot = strrchr(field, '.');
-		if (strcmp(dot != NULL ? dot + 1 : field, mark->by) == 0) {
+		if (strcmp(dot != NULL ? dot + 1 : field, ac_mark_by(mark).name) == 0) {
 			return true;
 		}
 	}
 	return false;
 }
 
-/* Returns the subject who owns a value of this personal field, or NULL if the owner is not being
- * erased. `beside` holds the value's sibling fields. */
-static const struct ac_subject *draft_find_owner(
-	struct ac_draft *draft, size_t mark_index, struct ac_fields beside)
+/* Returns the subject whom the entity as a whole names for this personal field, by its id or at the
+ * top of its events. Returns NULL if that person is not being erased. */
+static const struct ac_subject *draft_find_entity_owner(struct ac_draft *draft, size_t mark_index)
 {
 	struct ac_subjects *subjects = &draft->plan->subjects;
 	const Troupe__Work__Personal *mark = draft->personal.marks[mark_index];
 	struct draft_owner *named = &draft->owners[mark_index];
-	const struct ac_subject *owner;
 	if (mark->by[0] == '\0') {
-		owner = ac_subjects_find(subjects, mark, draft->id_hash);
+		const struct ac_subject *owner = ac_subjects_find(subjects, mark, draft->id_hash);
 		return owner != NULL ? owner
 				     : ac_subjects_find(subjects, mark, draft->original_hash);
-	}
-	if (ac_subjects_read_owner(subjects, mark, beside, &owner)) {
-		return owner;
 	}
 	named->missed = named->missed || !named->known;
 	return named->last != NULL && subjects->record_ms <= named->last->until_ms ? named->last
 										   : NULL;
+}
+
+struct draft_claim {
+	const struct ac_subject *owner; /* NULL if the value's owner is not being erased */
+	struct ac_nearby_owner nearby;
+	/* The marker has two readings, and only one of them gives the value to `owner`. */
+	bool is_ambiguous;
+};
+
+static struct draft_claim draft_find_owner(
+	struct ac_draft *draft, size_t mark_index, const struct ac_value *value)
+{
+	const Troupe__Work__Personal *mark = draft->personal.marks[mark_index];
+	struct draft_owner *named = &draft->owners[mark_index];
+	struct draft_claim claim = {0};
+	if (mark->by[0] != '\0') {
+		claim.nearby = ac_subjects_find_nearby(&draft->plan->subjects, mark, value);
+		claim.owner = claim.nearby.owner;
+	}
+	if (claim.nearby.kind == AC_NEARBY_CERTAIN) {
+		return claim;
+	}
+	const struct ac_subject *of_entity = draft_find_entity_owner(draft, mark_index);
+	if (claim.nearby.kind != AC_NEARBY_NONE) {
+		named->is_unconfirmed = named->is_unconfirmed || !named->known;
+		claim.is_ambiguous = named->known && (claim.owner == NULL) != (of_entity == NULL);
+	}
+	claim.owner = claim.owner != NULL ? claim.owner : of_entity;
+	return claim;
+}
+
+static rt_err draft_fail_ambiguous(const struct draft_visit *visit, struct ac_nearby_owner nearby)
+{
+	const char *by = visit->mark->by;
+	struct pr_buffer nearer = {0};
+	if (nearby.kind == AC_NEARBY_KEY) {
+		pr_buffer_str(&nearer, "a path without \"*\"");
+	} else {
+		pr_buffer_str(&nearer, nearby.level == 0 ? "by \"./" : "by \"");
+		for (uint32_t i = 0; i < nearby.level; i++) {
+			pr_buffer_str(&nearer, "../");
+		}
+		pr_buffer_printf(&nearer, "%.64s\"", by);
+	}
+	const rt_err err = rt_errinfo_set(visit->info, RT_E_INVAL,
+		"its marker is ambiguous: \"%.64s\" names one person in an object around the "
+		"field, "
+		"and another at the top of an event; deploy the marker with %.*s for the first, or "
+		"by "
+		"\"$.%.64s\" for the second",
+		by, (int)nearer.size, nearer.data, by);
+	pr_buffer_clear(&nearer);
+	return err;
 }
 
 static void draft_note_subject(
@@ -181,10 +229,11 @@ static void draft_note_field(struct ac_draft *draft, const Troupe__Work__Persona
 static void draft_erase_value(void *arg, const struct ac_value *value)
 {
 	struct draft_visit *visit = arg;
-	const struct ac_subject *owner =
-		draft_find_owner(visit->draft, visit->mark_index, value->parent);
-	if (owner != NULL && draft_replace(visit, value)) {
-		draft_note_subject(visit->draft, visit->mark, owner);
+	const struct draft_claim claim = draft_find_owner(visit->draft, visit->mark_index, value);
+	/* Ambiguity matters only if the value would change. The error discards the whole draft. */
+	if (claim.owner != NULL && draft_replace(visit, value)) {
+		draft_note_subject(visit->draft, visit->mark, claim.owner);
+		visit->err = claim.is_ambiguous ? draft_fail_ambiguous(visit, claim.nearby) : RT_OK;
 	}
 }
 
@@ -210,14 +259,14 @@ static void draft_erase_sender(struct ac_draft *draft, const struct ps_record *r
 
 void ac_draft_erase_metadata(struct ac_draft *draft, const struct ps_record *record)
 {
+	const struct ac_value key = {.parent.bytes = record->metadata};
 	for (size_t i = 0; i < draft->personal.count; i++) {
 		const Troupe__Work__Personal *mark = draft->personal.marks[i];
 		for (uint32_t k = 0; k < draft->metadata.count && ac_mark_is_of_metadata(mark);
 			k++) {
 			const struct ac_subject *owner =
 				rt_bytes_is(draft->metadata.keys[k], mark->field)
-					? draft_find_owner(draft, i,
-						  (struct ac_fields){.bytes = record->metadata})
+					? draft_find_owner(draft, i, &key).owner
 					: NULL;
 			if (owner != NULL && draft_replace_metadata(draft, k)) {
 				draft_note_subject(draft, mark, owner);
@@ -257,7 +306,7 @@ void ac_draft_take_owners(struct ac_draft *draft, const struct ps_record *first)
 	(void)ac_owners_get(owners, "", &draft->original_hash);
 	for (size_t i = 0; i < draft->personal.count; i++) {
 		const Troupe__Work__Personal *mark = draft->personal.marks[i];
-		if (mark->by[0] != '\0' && ac_owners_get(owners, mark->by, &id_hash)) {
+		if (mark->by[0] != '\0' && ac_owners_get(owners, ac_mark_by(mark).name, &id_hash)) {
 			draft->owners[i].first = draft->owners[i].last =
 				ac_subjects_find(&draft->plan->subjects, mark, id_hash);
 			draft->owners[i].known = true;
@@ -275,8 +324,7 @@ void ac_draft_note_expired(struct ac_draft *draft)
 	for (size_t i = 0; i < draft->personal.count; i++) {
 		const Troupe__Work__Personal *mark = draft->personal.marks[i];
 		const struct ac_subject *owner = draft->owners[i].first;
-		owner = mark->by[0] == '\0' ? draft_find_owner(draft, i, (struct ac_fields){0})
-					    : owner;
+		owner = mark->by[0] == '\0' ? draft_find_entity_owner(draft, i) : owner;
 		if (mark->field[0] != '\0' && owner != NULL && owner->name.size > 0) {
 			draft_note_subject(draft, mark, owner);
 			draft_note_field(draft, mark);
@@ -287,7 +335,8 @@ void ac_draft_note_expired(struct ac_draft *draft)
 /* Tracks whose personal data the entity holds, from the people's ids in an event. Personal values
  * in events before the first such id, as in an anonymous shopping cart, belong to the first person
  * named. Returns RT_E_AGAIN if that person is being erased: the history must then be read again
- * from its start, to erase those values too. */
+ * from its start, to erase those values too. The same holds for any first person if earlier values
+ * had an id nearer to them, since their marker may now be ambiguous. */
 static rt_err draft_note_owners(struct ac_draft *draft, struct ac_fields message)
 {
 	bool again = false;
@@ -299,7 +348,8 @@ static rt_err draft_note_owners(struct ac_draft *draft, struct ac_fields message
 			!ac_subjects_read_owner(&draft->plan->subjects, mark, message, &named)) {
 			continue;
 		}
-		again = again || (!owner->known && owner->missed && named != NULL);
+		again = again || (!owner->known && (owner->is_unconfirmed ||
+							   (owner->missed && named != NULL)));
 		owner->first = owner->known ? owner->first : named;
 		owner->last = named;
 		owner->known = true;

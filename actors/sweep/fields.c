@@ -39,14 +39,14 @@ static size_t fields_take_index(struct rt_bytes *path)
 	struct rt_bytes rest = *path;
 	const struct rt_bytes part = ac_path_take(&rest);
 	size_t index = 0;
+	if (!ac_path_part_is_index(part)) {
+		return NO_INDEX;
+	}
 	for (size_t i = 0; i < part.size; i++) {
-		if (part.data[i] < '0' || part.data[i] > '9' || i == 9) {
-			return NO_INDEX;
-		}
 		index = 10 * index + (size_t)(part.data[i] - '0');
 	}
 	*path = rest;
-	return part.size > 0 ? index : NO_INDEX;
+	return index;
 }
 
 /* ---- JSON ---- */
@@ -108,6 +108,27 @@ static bool fields_key_is(struct rt_bytes key, struct rt_bytes name)
 	return same;
 }
 
+/* Returns the object's member of this name, or size 0. */
+static struct rt_bytes fields_get(struct rt_bytes object, const char *name)
+{
+	struct rt_bytes inside = fields_inside(object), key;
+	while ((key = fields_take_json(&inside)).size > 0) {
+		const struct rt_bytes value = fields_take_json(&inside);
+		if (fields_key_is(key, rt_bytes_str(name))) {
+			return value;
+		}
+	}
+	return (struct rt_bytes){0};
+}
+
+/* Returns a member of a JSON object, without its bytes. The searched message has no parent. */
+static struct ac_value fields_member_of(const struct ac_value *object, bool is_map)
+{
+	return (struct ac_value){.parent.bytes = object->encoded,
+		.outer = object->parent.bytes.size > 0 ? object : NULL,
+		.is_in_map = is_map};
+}
+
 /* The recursion is bounded, because the node limits the nesting of stored payloads. */
 static void fields_find_json(
 	struct ac_value value, struct rt_bytes path, const struct ac_fields_search *search)
@@ -125,28 +146,35 @@ static void fields_find_json(
 		search->visit(search->arg, &value);
 	} else if (first == '{') {
 		const struct rt_bytes name = ac_path_take(&path);
-		value.parent = (struct ac_fields){.bytes = value.encoded};
+		struct ac_value member = fields_member_of(&value, rt_bytes_is(name, "*"));
 		while ((key = fields_take_json(&inside)).size > 0) {
-			value.encoded = fields_take_json(&inside);
-			if (rt_bytes_is(name, "*") || fields_key_is(key, name)) {
-				fields_find_json(value, path, search);
+			member.encoded = fields_take_json(&inside);
+			if (member.is_in_map || fields_key_is(key, name)) {
+				fields_find_json(member, path, search);
 			}
 		}
 	}
 }
 
-/* Returns false if a member of the object has a value that the condition does not list for it. */
-static bool fields_meet(struct rt_bytes inside, const json_t *condition)
+/* Returns true if the JSON is this text, or a number or boolean that is written so. */
+static bool fields_is_text(struct rt_bytes json, const char *text)
 {
-	struct pr_buffer name = {0};
+	return json.size > 0 && json.data[0] == '"' ? fields_key_is(json, rt_bytes_str(text))
+						    : rt_bytes_is(json, text);
+}
+
+/* Returns true if the object meets a condition of a route. A member that the object lacks meets a
+ * list of values, since the field may have been added later, but does not meet a text. */
+static bool fields_meet(struct rt_bytes object, json_t *condition)
+{
 	bool meets = true;
-	for (struct rt_bytes key; meets && (key = fields_take_json(&inside)).size > 0;) {
-		const struct rt_bytes text = fields_take_json(&inside);
-		name.size = 0;
-		fields_unquote(key, &name);
-		pr_buffer_add(&name, "", 1);
-		const json_t *allowed = name.failed ? NULL : json_object_get(condition, name.data);
-		if (allowed != NULL) {
+	for (void *at = json_object_iter(condition); meets && at != NULL;
+		at = json_object_iter_next(condition, at)) {
+		const json_t *allowed = json_object_iter_value(at);
+		const struct rt_bytes text = fields_get(object, json_object_iter_key(at));
+		if (json_is_string(allowed)) {
+			meets = text.size > 0 && fields_is_text(text, json_string_value(allowed));
+		} else if (text.size > 0) {
 			json_t *found = json_loadb(
 				(const char *)text.data, text.size, JSON_DECODE_ANY, NULL);
 			meets = false;
@@ -156,7 +184,6 @@ static bool fields_meet(struct rt_bytes inside, const json_t *condition)
 			json_decref(found);
 		}
 	}
-	pr_buffer_clear(&name);
 	return meets;
 }
 
@@ -165,41 +192,30 @@ static void fields_follow(struct ac_value value, const json_t *route, size_t at,
 {
 	struct rt_bytes inside = fields_inside(value.encoded), key;
 	const uint8_t first = value.encoded.size > 0 ? value.encoded.data[0] : 0;
-	for (; json_is_object(json_array_get(route, at)); at++) {
-		if (first != '{' || !fields_meet(inside, json_array_get(route, at))) {
-			return;
-		}
+	json_t *step = json_array_get(route, at);
+	while ((json_is_true(step) && first != '[') ||
+		(json_is_object(step) && first == '{' && fields_meet(value.encoded, step))) {
+		step = json_array_get(route, ++at);
 	}
-	const json_t *step = json_array_get(route, at);
 	if (step == NULL) {
 		fields_find_json(value, rt_bytes_str(""), search);
-	} else if (first == '[' && (json_is_array(step) || json_is_integer(step))) {
+	} else if (first == '[' &&
+		   (json_is_array(step) || json_is_integer(step) || json_is_true(step))) {
 		for (json_int_t i = 0; (value.encoded = fields_take_json(&inside)).size > 0; i++) {
-			if (json_is_array(step) || json_integer_value(step) == i) {
-				fields_follow(value, route, at + 1, search);
+			if (!json_is_integer(step) || json_integer_value(step) == i) {
+				fields_follow(value, route, at + !json_is_true(step), search);
 			}
 		}
 	} else if (first == '{' && (json_is_null(step) || json_is_string(step))) {
-		value.parent = (struct ac_fields){.bytes = value.encoded};
+		struct ac_value member = fields_member_of(&value, json_is_null(step));
 		while ((key = fields_take_json(&inside)).size > 0) {
-			value.encoded = fields_take_json(&inside);
-			if (json_is_null(step) ||
+			member.encoded = fields_take_json(&inside);
+			if (member.is_in_map ||
 				fields_key_is(key, rt_bytes_str(json_string_value(step)))) {
-				fields_follow(value, route, at + 1, search);
+				fields_follow(member, route, at + 1, search);
 			}
 		}
 	}
-}
-
-void ac_fields_follow(
-	struct ac_fields message, const char *route, const struct ac_fields_search *search)
-{
-	json_t *steps = json_loads(route, 0, NULL);
-	if (json_array_size(steps) > 0) {
-		fields_follow((struct ac_value){rt_text_trim(message.bytes), message, NULL, {0}},
-			steps, 0, search);
-	}
-	json_decref(steps);
 }
 
 /* ---- protobuf ---- */
@@ -219,6 +235,19 @@ bool ac_fields_declare(struct ac_fields message, const char *name)
 	return fields_named(message, rt_bytes_str(name)) != NULL;
 }
 
+bool ac_fields_have_id(struct ac_fields message, const char *name)
+{
+	const ProtobufCFieldDescriptor *field = fields_named(message, rt_bytes_str(name));
+	if (message.descriptor != NULL) {
+		/* The integer types come first in ProtobufCType. */
+		return field != NULL && field->label != PROTOBUF_C_LABEL_REPEATED &&
+		       (field->type <= PROTOBUF_C_TYPE_FIXED64 ||
+			       field->type == PROTOBUF_C_TYPE_STRING);
+	}
+	const struct rt_bytes value = fields_get(message.bytes, name);
+	return value.size > 0 && strchr("{[tf", value.data[0]) == NULL;
+}
+
 /* Skips the remaining items of a repeated field, which encoders write consecutively. */
 static void fields_skip_items(struct rt_bytes *rest, uint32_t number)
 {
@@ -229,11 +258,12 @@ static void fields_skip_items(struct rt_bytes *rest, uint32_t number)
 	}
 }
 
-static void fields_find_protobuf(
-	struct ac_fields message, struct rt_bytes path, const struct ac_fields_search *search)
+static void fields_find_protobuf(struct ac_fields message, const struct ac_value *outer,
+	struct rt_bytes path, const struct ac_fields_search *search)
 {
-	struct ac_value value = {
-		.parent = message, .field = fields_named(message, ac_path_take(&path))};
+	struct ac_value value = {.parent = message,
+		.outer = outer,
+		.field = fields_named(message, ac_path_take(&path))};
 	const bool is_leaf = path.size == 0;
 	const size_t wanted = fields_take_index(&path);
 	struct rt_bytes rest = message.bytes;
@@ -253,8 +283,8 @@ static void fields_find_protobuf(
 		} else if (value.field->type == PROTOBUF_C_TYPE_MESSAGE &&
 			   value.wire.wire == PR_WIRE_BYTES) {
 			fields_find_protobuf(
-				(struct ac_fields){value.wire.bytes, value.field->descriptor}, path,
-				search);
+				(struct ac_fields){value.wire.bytes, value.field->descriptor},
+				&value, path, search);
 		}
 	}
 }
@@ -263,11 +293,26 @@ void ac_fields_find(
 	struct ac_fields message, struct rt_bytes path, const struct ac_fields_search *search)
 {
 	if (message.descriptor != NULL) {
-		fields_find_protobuf(message, path, search);
+		fields_find_protobuf(message, NULL, path, search);
 	} else {
-		fields_find_json((struct ac_value){rt_text_trim(message.bytes), message, NULL, {0}},
-			path, search);
+		fields_find_json(
+			(struct ac_value){.encoded = rt_text_trim(message.bytes)}, path, search);
 	}
+}
+
+void ac_fields_find_marked(struct ac_fields message, const Troupe__Work__Personal *mark,
+	const struct ac_fields_search *search)
+{
+	if (mark->route[0] == '\0' || message.descriptor != NULL) {
+		ac_fields_find(message, rt_bytes_str(mark->field), search);
+		return;
+	}
+	json_t *steps = json_loads(mark->route, 0, NULL);
+	if (json_array_size(steps) > 0) {
+		fields_follow((struct ac_value){.encoded = rt_text_trim(message.bytes)}, steps, 0,
+			search);
+	}
+	json_decref(steps);
 }
 
 /* ---- values ---- */

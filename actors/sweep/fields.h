@@ -25,10 +25,16 @@ bool ac_fields_of(const struct ac_registry *registry, const struct ac_type *type
 /* Returns true if the message is protobuf and its descriptor has this field. The field need not be
  * in the encoded bytes, which omit empty values. */
 bool ac_fields_declare(struct ac_fields message, const char *name);
+/* Returns true if the message has a field of this name that can hold an id: text, an integer, or in
+ * JSON any number or null. */
+bool ac_fields_have_id(struct ac_fields message, const char *name);
 
 struct ac_value {
 	struct rt_bytes encoded; /* the value's stored bytes, including a protobuf tag */
 	struct ac_fields parent;
+	/* `parent` as a value in the object above it; NULL if `parent` is the searched message */
+	const struct ac_value *outer;
+	bool is_in_map; /* the path has reached the value by a "*", so `parent` has keys, not fields */
 	const ProtobufCFieldDescriptor *field; /* NULL for JSON */
 	struct pr_field wire;                  /* set only for protobuf */
 };
@@ -40,9 +46,9 @@ struct ac_fields_search {
 /* Visits the values in the order of their bytes. Malformed bytes end the search. */
 void ac_fields_find(
 	struct ac_fields message, struct rt_bytes path, const struct ac_fields_search *search);
-/* Like ac_fields_find for JSON, along the `route` of a Personal in work.proto. */
-void ac_fields_follow(
-	struct ac_fields message, const char *route, const struct ac_fields_search *search);
+/* Like ac_fields_find, along a marker's route if it has one, and else its path. */
+void ac_fields_find_marked(struct ac_fields message, const Troupe__Work__Personal *mark,
+	const struct ac_fields_search *search);
 
 enum ac_value_kind {
 	AC_VALUE_NULL,

@@ -167,6 +167,32 @@ static bool requests_check_subjects(const struct ac_registry *registry,
 	return good;
 }
 
+/* An object can be between the event and the field's own only if the path has three parts. */
+static bool requests_is_exact(const Troupe__Work__Personal *mark)
+{
+	return mark->route[0] != '\0' || ac_mark_by(mark).place != AC_BY_NEAREST ||
+	       (mark->by[0] != '\0' && !ac_mark_is_of_metadata(mark) &&
+		       strchr(mark->field, '.') != strrchr(mark->field, '.'));
+}
+
+bool ac_rewrite_has_exact_marks(
+	const struct ac_registry *registry, const Troupe__Sweeps__Start *start)
+{
+	const struct ac_type *type;
+	struct ac_marks marks;
+	bool has = false;
+	ac_marks_init(&marks, registry, start);
+	for (uint32_t i = 0; !has && (type = ac_registry_known_at(registry, i)) != NULL; i++) {
+		const struct ac_personal personal =
+			ac_marks_of(&marks, rt_bytes_str(ac_type_aggregate(type)->name)).personal;
+		for (size_t k = 0; !has && k < personal.count; k++) {
+			has = requests_is_exact(personal.marks[k]);
+		}
+	}
+	ac_marks_done(&marks);
+	return has;
+}
+
 static bool requests_check_replacement(
 	const Troupe__Sweeps__Replacement *replacement, struct ac_call *call)
 {

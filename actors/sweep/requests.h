@@ -21,5 +21,8 @@ bool ac_start_check(const struct ac_registry *registry, const Troupe__Sweeps__St
  * copy of the catalog should therefore be up to date. */
 bool ac_rewrite_check(const struct ac_registry *registry, const Troupe__Sweeps__Start *start,
 	struct ac_call *call);
+/* Returns true if a node before 0.23.0 could misread one of the markers that an erasure uses. */
+bool ac_rewrite_has_exact_marks(
+	const struct ac_registry *registry, const Troupe__Sweeps__Start *start);
 
 #endif

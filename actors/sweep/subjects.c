@@ -156,9 +156,10 @@ static struct owner_search subjects_search_owner(
 	struct ac_subjects *subjects, const Troupe__Work__Personal *mark, struct ac_fields message)
 {
 	struct owner_search search = {.subjects = subjects, .mark = mark};
-	ac_fields_find(message, rt_bytes_str(mark->by),
+	const char *by = ac_mark_by(mark).name;
+	ac_fields_find(message, rt_bytes_str(by),
 		&(struct ac_fields_search){false, subjects_visit_id, &search});
-	search.found = search.found || ac_fields_declare(message, mark->by);
+	search.found = search.found || ac_fields_declare(message, by);
 	return search;
 }
 
@@ -170,12 +171,42 @@ bool ac_subjects_read_owner(struct ac_subjects *subjects, const Troupe__Work__Pe
 	return search.found;
 }
 
+struct ac_nearby_owner ac_subjects_find_nearby(struct ac_subjects *subjects,
+	const Troupe__Work__Personal *mark, const struct ac_value *value)
+{
+	const struct ac_by by = ac_mark_by(mark);
+	const bool may_be_key = by.place == AC_BY_NEAREST && value->is_in_map;
+	struct ac_nearby_owner found = {.kind = AC_NEARBY_CERTAIN};
+	for (const struct ac_value *at = value; at != NULL && by.place != AC_BY_TOP;
+		at = at->outer) {
+		if (at->is_in_map) {
+			continue;
+		}
+		const bool is_certain =
+			by.place == AC_BY_LEVEL ? by.level == found.level : at == value;
+		const bool is_between = by.place == AC_BY_NEAREST && !is_certain &&
+					at->outer != NULL && ac_fields_have_id(at->parent, by.name);
+		if ((is_certain || is_between) &&
+			ac_subjects_read_owner(subjects, mark, at->parent, &found.owner)) {
+			found.kind = is_certain ? AC_NEARBY_CERTAIN : AC_NEARBY_BETWEEN;
+			return found;
+		}
+		found.level++;
+	}
+	if (may_be_key && ac_subjects_read_owner(subjects, mark, value->parent, &found.owner)) {
+		found.kind = AC_NEARBY_KEY;
+	} else if (by.place != AC_BY_LEVEL) {
+		found.kind = AC_NEARBY_NONE;
+	}
+	return found;
+}
+
 static void subjects_visit_field(void *arg, const struct ac_value *value)
 {
 	struct owner_search *search = arg;
 	if (search->owner == NULL) {
-		(void)ac_subjects_read_owner(
-			search->subjects, search->mark, value->parent, &search->owner);
+		search->owner =
+			ac_subjects_find_nearby(search->subjects, search->mark, value).owner;
 	}
 }
 
@@ -203,7 +234,7 @@ static bool subjects_event_names(struct ac_subjects *subjects, const struct ac_m
 		}
 		if (mark->by[0] != '\0' && strchr(mark->field, '.') != NULL &&
 			ac_mark_is_of(mark, event)) {
-			ac_fields_find(message, rt_bytes_str(mark->field),
+			ac_fields_find_marked(message, mark,
 				&(struct ac_fields_search){true, subjects_visit_field, &search});
 		}
 	}
@@ -225,7 +256,7 @@ static bool subjects_record_names(struct ac_subjects *subjects, const Troupe__Wo
 		(void)ac_subjects_read_owner(
 			subjects, mark, (struct ac_fields){.bytes = record->metadata}, &owner);
 	}
-	return owner != NULL || (ac_owners_get(record->owners, mark->by, &id_hash) &&
+	return owner != NULL || (ac_owners_get(record->owners, ac_mark_by(mark).name, &id_hash) &&
 					ac_subjects_find(subjects, mark, id_hash) != NULL);
 }
 
@@ -299,7 +330,7 @@ void ac_subjects_note_owners(
 					? subjects_search_owner(subjects, mark, message)
 					: (struct owner_search){0};
 			if (search.found) {
-				ac_owners_set(owners, mark->by, search.id_hash);
+				ac_owners_set(owners, ac_mark_by(mark).name, search.id_hash);
 			}
 		}
 	}

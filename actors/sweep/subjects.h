@@ -49,6 +49,21 @@ const struct ac_subject *ac_subjects_find(
  * anybody else. */
 bool ac_subjects_read_owner(struct ac_subjects *subjects, const Troupe__Work__Personal *mark,
 	struct ac_fields message, const struct ac_subject **out);
+/* What the objects around a personal value say about its owner. */
+struct ac_nearby_owner {
+	enum {
+		AC_NEARBY_NONE, /* the id is at the top of the entity's latest event that has it */
+		AC_NEARBY_CERTAIN,
+		/* An object between the event and the field's own has the id. The marker may have
+		 * been written for an id of the same name at the top. */
+		AC_NEARBY_BETWEEN,
+		AC_NEARBY_KEY /* likewise, but the id is an entry of the map that holds the value */
+	} kind;
+	uint32_t level;                 /* as in struct ac_by */
+	const struct ac_subject *owner; /* NULL unless that person is to be erased */
+};
+struct ac_nearby_owner ac_subjects_find_nearby(struct ac_subjects *subjects,
+	const Troupe__Work__Personal *mark, const struct ac_value *value);
 /* Returns the person to be erased whom the metadata names as a command's sender
  * (PR_METADATA_SUBJECT), or NULL. Sets *out_index, unless it is NULL, to the index of that key. */
 const struct ac_subject *ac_subjects_find_sender(

@@ -537,7 +537,8 @@ static void sweeps_start(
 void ac_sweeps_call(struct ac_sweeps *sweeps, struct ac_shard *shard, struct ac_call *call)
 {
 	const struct pr_call *in = &call->in;
-	const bool starts = call->operation == AC_OP_SWEEPS_START;
+	const bool starts =
+		call->operation == AC_OP_SWEEPS_START || call->operation == AC_OP_SWEEPS_REWRITE;
 	const bool asks = call->operation == AC_OP_SWEEPS_STATUS;
 	Troupe__Sweeps__Start *request =
 		starts && !in->json ? pr_validate_unpack_large(

@@ -120,6 +120,8 @@ static void erasure_check(struct sh_sweep_job *job)
 			rt_bytes_str(redaction->id), node->shard_count);
 		job->start.n_shards = 1;
 	}
+	job->has_exact_marks =
+		redaction == NULL && ac_rewrite_has_exact_marks(node->registry, &job->start);
 	job->start.catalog = ac_catalog_count(node->registry);
 	(sh_sweep_job_logs(job) && !job->start.dry_run ? erasure_log : sh_sweep_job_read_holders)(
 		job);

@@ -157,12 +157,19 @@ static void sweep_job_end(struct sh_sweep_job *job)
 
 static void sweep_part_answered(void *owner, const struct ac_call *call)
 {
-	static char unavailable[] = "unavailable";
+	static char unavailable[] = "unavailable", failed[] = "failed";
+	static char too_old[] = "its leader could misread the markers of personal fields; upgrade "
+				"that node to 0.23.0 or later";
 	struct sh_sweep_part *part = owner;
 	part->report =
 		sh_sweep_job_unpack_reply(part->job, call, &troupe__sweeps__shard__descriptor);
 	part->missed.state = unavailable;
 	part->missed.error = sh_sweep_job_copy(part->job, call->out.error);
+	if (part->job->has_exact_marks && call->out.code == TROUPE__CODE__CODE_BAD_REQUEST) {
+		part->missed.id = part->job->start.id;
+		part->missed.state = failed;
+		part->missed.error = too_old;
+	}
 	if (--part->job->parts_left == 0) {
 		sweep_job_end(part->job);
 	}
@@ -207,7 +214,9 @@ void sh_sweep_job_ask_shards(struct sh_sweep_job *job)
 	const bool starts = job->start.id != 0;
 	struct pr_call in = {.kind = starts ? TROUPE__KIND__KIND_COMMAND : TROUPE__KIND__KIND_QUERY,
 		.type = rt_bytes_str(AC_SWEEPS_TYPE),
-		.name = rt_bytes_str(starts ? "Start" : "Status"),
+		.name = rt_bytes_str(!starts                ? "Status"
+				     : job->has_exact_marks ? "Rewrite"
+							    : "Start"),
 		.payload = pr_pack(&job->start.base),
 		.trace.maker = PR_TRACE_NODE};
 	const uint32_t count = job->start.n_shards > 0 ? (uint32_t)job->start.n_shards

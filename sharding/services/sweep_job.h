@@ -59,6 +59,9 @@ struct sh_sweep_job {
 	struct rt_arena arena;
 	Troupe__Sweeps__Start *given; /* the caller's request, if the command starts a sweep */
 	Troupe__Sweeps__Start start;  /* the request that is sent to the leaders */
+	/* A leader before 0.23.0 could erase the wrong values. So the leaders get the command Rewrite
+	 * instead of Start, which such a leader rejects. */
+	bool has_exact_marks;
 	struct ac_catalog_read catalog;
 	/* the meta group's key-value table that the job read last */
 	const Troupe__Consumer__Table *table;

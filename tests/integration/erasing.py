@@ -62,22 +62,34 @@ def aggregate_of(made):
     return Thing
 
 
+def gifts(by, name="gift", names_sender=True):
+    """An aggregate whose events have `who` in each recipient, and with `names_sender` also at their top."""
+    text = Annotated[str, Personal("user", by=by)]
+    address = make_dataclass("Address", [("street", text)])
+    recipient = make_dataclass("Recipient", [("who", str), ("address", address), ("notes", dict[str, text])])
+    sent = make_dataclass("Sent", [("to", list[recipient]), *[("who", str)] * names_sender])
+    added = make_dataclass("Added", [("to", recipient)])
+
+    def to(who):
+        return recipient(who, address(f"{who}-street"), {"door": f"{who}-note"})
+
+    class Gift(Aggregate, name=name):
+        @command
+        def send(self, sender: str, recipients: list[str]) -> sent:
+            return sent([to(who) for who in recipients], *[sender] * names_sender)
+
+        @command
+        def add(self, who: str) -> added:
+            return added(to(who))
+
+        def evolve(self, event: Union[sent, added]) -> None:
+            pass
+    return Gift
+
+
 class InTheKit(unittest.TestCase):
     def rejects(self, why, made):
         self.assertRaisesRegex(TypeError, why, given, aggregate_of(made))
-
-    def check_slip(self, why, hint):
-        thing = aggregate_of(make_dataclass("Made", [("who", str), ("to", hint)]))
-        with mock.patch("troupe._slips.is_strict", True), mock.patch("troupe._slips.warn_once") as warn:
-            given(thing)
-        self.assertRegex(str(warn.call_args), why or "^None$")
-
-    def test_a_by_that_skips_an_enclosing_class_is_a_slip(self):
-        street = Annotated[str, Personal("user", by="who")]
-        address = make_dataclass("Address", [("street", street)])
-        for why, hint in ("cannot name to.who", address), ("cannot name to.who", dict[str, street]), (None, street):
-            self.check_slip(why, list[make_dataclass("Recipient", [("who", str), ("address", hint)])])
-        self.check_slip(None, address)
 
     def test_marks_that_would_miss_data_are_rejected(self):
         @dataclass
@@ -203,6 +215,52 @@ class OnOneNode(unittest.TestCase):
         self.assertEqual(names(), "Ann gone Cups Hats Ann Hats Ann")
         self.erase("customer/1")
         self.assertRegex(names(), r"^(erased\S+) gone Cups Hats \1 Hats \1$")
+
+    def kept(self, entity):
+        return " ".join(re.findall(r"\w+-(?:street|note)", self.call("events", entity).out))
+
+    def test_by_means_the_nearest_object_or_the_one_that_it_names(self):
+        types = gifts("who", "nearest", names_sender=False), gifts("$.who", "top")
+        self.start(types=types)
+        for type in types:
+            self.client.send("g", type.send("ann", ["bob", "cy"]))
+        self.erase("user/bob")
+        self.assertEqual((self.kept("nearest/g"), self.kept("top/g")),
+                         ("cy-street cy-note", "bob-street bob-note cy-street cy-note"))
+        self.erase("user/ann")
+        self.assertEqual((self.kept("nearest/g"), self.kept("top/g")), ("cy-street cy-note", ""))
+
+    def test_an_erasure_does_not_guess_which_of_two_ids_by_means(self):
+        self.start(types=[gift := gifts("who")])
+        self.client.send("other", gift.send("ann", ["bob"]))
+        self.client.send("own", gift.send("cy", ["cy"]))
+        self.client.send("later", gift.add("dee"))
+        self.client.send("later", gift.send("eve", []))
+        for who in "ann", "bob", "dee", "eve":
+            self.assertRegex(self.erase("user/" + who, code=REFUSED).err, r"gift/\w+: it is not changed: event 1 .*"
+                             r'to.address.street: its marker is ambiguous.* by "\.\./who" .* by "\$\.who"')
+        self.assertEqual((self.kept("gift/other"), self.kept("gift/later")),
+                         ("bob-street bob-note", "dee-street dee-note"))
+        self.erase("user/cy")
+        self.erase("user/ann", "user/bob")
+        self.assertEqual((self.kept("gift/own"), self.kept("gift/other")), ("", ""))
+
+    def test_the_keys_of_a_map_do_not_stand_for_an_id(self):
+        noted = make_dataclass("Noted", [("who", str),
+                                         ("notes", dict[str, Annotated[str, Personal("user", by="./who")]])])
+
+        class Pad(Aggregate):
+            @command
+            def note(self) -> noted:
+                return noted("ann", {"who": "bob", "door": "ann-note"})
+
+            def evolve(self, event: noted) -> None:
+                pass
+
+        self.start(types=[Pad])
+        self.client.send("p", Pad.note())
+        self.erase("user/ann")
+        self.assertEqual(self.kept("pad/p"), "")
 
     def test_no_two_entities_get_the_same_stand_in(self):
         self.start()
@@ -374,6 +432,32 @@ class OnOneNode(unittest.TestCase):
                 self.erase("user/ann", code=USAGE if made is First else DONE)
         self.assertNotIn("Ann", self.call("events", "card/ann").out)
 
+    def test_the_path_of_an_older_version_names_a_member(self):
+        first = make_dataclass("First", [("pay", Any), ("pair", Any)])
+        second = make_dataclass("Second", [("pay", Any), ("pair", Any)])
+        event(name="Paid")(first)
+        event(name="Paid", version=2, upcast={1: dict},
+              personal={1: {"pay[kind=card].no": Personal("user"), "pair.1.name": Personal("user")}})(second)
+
+        def till(paid):
+            class Till(Aggregate):
+                @command
+                def pay(self) -> paid:
+                    return paid([{"kind": "card", "no": "secret"}, {"kind": "voucher", "no": "v-note"}],
+                                [{"name": "shop-note"}, {"name": "secret"}])
+
+                def evolve(self, event: paid) -> None:
+                    pass
+            return Till
+
+        self.start(types=[])
+        with self.worker(old := till(first)):
+            self.client.send("ann", old.pay())
+        with self.worker(till(second)):
+            self.erase("user/ann")
+        self.assertNotIn("secret", self.call("events", "till/ann").out)
+        self.assertEqual(self.kept("till/ann"), "v-note shop-note")
+
     def test_the_node_rejects_marks_that_do_not_fit(self):
         @dataclass
         class Misspelt:
@@ -384,8 +468,14 @@ class OnOneNode(unittest.TestCase):
         class Number:
             age: Annotated[int, Personal("user")]
 
+        def marked_by(by):
+            inner = make_dataclass("Inner", [("id", str), ("name", Annotated[str, Personal("user", by=by)])])
+            return make_dataclass("Outer", [("user", str), ("inner", inner)])
+
         self.start()
-        for made, why in (Misspelt, '`by` is "usr"'), (Number, "needs a stand-in"):
+        for made, why in ((Misspelt, '`by` is "usr"'), (Number, "needs a stand-in"),
+                          *((marked_by(by), "that name there") for by in ("./user", "../id", "$.id")),
+                          *((marked_by(by), "without dots") for by in ("inner.id", "../../user", "$."))):
             self.assertRaisesRegex(Error, why, asyncio.run, Worker(aggregate_of(made), nodes=self.node.url).serve())
 
     def test_erase_checks_what_it_is_given(self):
@@ -568,6 +658,21 @@ class InACluster(cluster.ClusterTest):
 
     def test_c_in_the_node(self):
         self.check_meter(*self.start(1, "--module", work_module.module("tests/fixtures/meter")))
+
+    def test_a_module_says_which_of_two_ids_by_means(self):
+        node, = self.start(1, "--module", work_module.module("tests/fixtures/meter", '-DLEASE_BY="owner"'))
+        self.send("meter/m", "Assign", {"owner": 7, "lease": {"owner": 8, "home": {"street": "Elm"}}})
+        self.assertIn('by "../owner"', self.call("erase", "owner/7", "--why", "x", code=REFUSED).err)
+        node.args[node.args.index("--module") + 1] = work_module.module("tests/fixtures/meter", '-DLEASE_BY="../owner"')
+        node.restart()
+        backup = os.path.join(self.directory, "backup/")
+        self.call("backup", backup)
+        for owner, street in (7, "^Elm$"), (8, STAND_IN):
+            self.call("erase", f"owner/{owner}", "--why", "x")
+            self.call("backup", backup)
+            self.call("restore", backup, "--backup", "1", "--only", "meter/m", "--as", f"meter/copy{owner}")
+            for entity in "meter/m", f"meter/copy{owner}":
+                self.assertRegex(self.call("events", entity).answer["data"]["lease"]["home"]["street"], street)
 
     def test_a_mark_outlasts_the_build_of_a_module(self):
         node, = self.start(1, "--module", work_module.module("tests/fixtures/meter"))

@@ -5,6 +5,8 @@ import os
 import socket
 import sys
 import unittest
+from dataclasses import dataclass
+from typing import Any
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 import work_module  # noqa: E402
@@ -15,6 +17,7 @@ from importing import THEN, account, as_json  # noqa: E402
 from node import Node, trouped, until  # noqa: E402
 from outlets import Calls, Hook, names  # noqa: E402
 from receiver import Receiver  # noqa: E402
+import troupe  # noqa: E402
 from troupe import mapper  # noqa: E402
 from troupe.testing import TestNode  # noqa: E402
 
@@ -76,6 +79,25 @@ class Shapes(Calls, unittest.TestCase):
         event, = until(self, lambda: hook.accepted)
         self.assertEqual((event["data"], event["metadata"]), ({"customer": "c", "lines": [{"sku": "s"}]}, {"n": "1"}))
         self.assertNotIn("secret", str(event))
+
+    def test_a_personal_item_of_an_undeclared_list_is_left_out(self):
+        @troupe.event(personal={1: {"pair.1.name": troupe.Personal("user")}})
+        @dataclass
+        class Met:
+            pair: Any
+
+        class Meeting(troupe.Aggregate):
+            @troupe.command
+            def hold(self) -> Met:
+                return Met([])
+
+            def evolve(self, event: Met) -> None:
+                pass
+
+        self.setUp(Meeting)
+        hook = self.publish([{"type": "meeting", "id": "m", "event": "Met", "timeMs": THEN,
+                              "data": {"pair": [{"name": "shop"}, {"name": "secret"}]}}], "--without-personal")
+        self.assertEqual(until(self, lambda: hook.accepted)[0]["data"], {"pair": [{"name": "shop"}, {}]})
 
     def test_the_markers_of_a_modules_earlier_build_count(self):
         meter = "tests/fixtures/meter"
