@@ -11,7 +11,6 @@ from typing import Annotated, Any, NamedTuple, final, get_args, get_origin
 
 from . import _hints as hints
 from . import _pydantic as pydantic
-from . import _slips as slips
 from ._codec import Schema, _tags, members_of
 from ._custom import REGISTERED
 
@@ -26,8 +25,8 @@ class Personal:
         address: Annotated[str, Personal("customer", by="customer_id")]
 
     - `subject`: the kind of person. A marker outlasts the release that has it.
-    - `by`: the field with the person's id, beside the marked one or else in the entity's latest event that has it.
-      Without it, the entity's id is the person's.
+    - `by`: the field with the person's id, in the nearest class around the marked one or else in the entity's latest
+      event that has it. "$.who" means only the latter, and "../who" one class up. By default the entity's id counts.
     - `stand_in`: the value that replaces the whole field. A `str`, or a list of them, needs none.
     """
 
@@ -69,7 +68,6 @@ class _Search:
         self._open: list[type] = []
         self._recursive: set[type] = set()
         self._places: list[_Place] = []
-        self._scopes: list[tuple[str, dict[str, str]]] = []  # the prefix and the keys of each open class
         self._steps: list[Any] = []
         self._routes: list[tuple[Mark, list[Any]]] = []
 
@@ -89,13 +87,6 @@ class _Search:
         yield
         self._steps = outer
 
-    def _check_by(self, path: str, by: str) -> None:
-        """The node looks for the id beside the marked field and at the top of events, but not in between."""
-        nearest = next((prefix for prefix, keys in reversed(self._scopes) if by in (*keys, *keys.values())), "")
-        if nearest and "." in path[len(nearest):]:
-            slips.warn_once(f"{self._open[0].__name__}.{path}: by cannot name {nearest}{by}, so an erasure misses the "
-                            "value; put the id beside it, or mark the whole field beside the id, with a stand_in")
-
     def _in_class(self, cls: Any, prefix: str, own: tuple[Mark, ...]) -> list[Mark]:
         is_root = pydantic.is_model(cls) and pydantic.is_root(cls)
         if prefix and not is_root:
@@ -106,7 +97,6 @@ class _Search:
         self._open.append(cls)
         members = members_of(cls)
         keys = {member.name: member.key for member in members}
-        self._scopes.append((prefix, keys))
         condition = {member.key: [value for _, value in tags] for member in members if (tags := _tags(member))}
         marks: list[Mark] = []
         for member in members:
@@ -118,7 +108,6 @@ class _Search:
             path = prefix[:-1] if is_root else prefix + member.key
             with self._within(*() if is_root else (condition, member.key)):
                 marks += self._in_hint(hint, path, member.hint, keys, own if is_root else ())
-        self._scopes.pop()
         self._open.pop()
         if marks and cls in self._recursive:
             raise TypeError(f"{cls.__name__} contains itself, so its fields cannot be marked as Personal; mark the "
@@ -136,7 +125,6 @@ class _Search:
                 marks = [_mark(note, path, keys.get(note.by, note.by), Schema(strict=True).codec(whole, path).write)
                          for note in args[1:] if isinstance(note, Personal)]
                 for mark in marks:
-                    self._check_by(path, mark["by"])
                     self._routes.append((mark, [step for step in self._steps if step != {}]))
                     yield mark
                 yield from self._in_hint(args[0], path, whole, keys, (*own, *marks))

@@ -3,7 +3,8 @@ import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { test } from "node:test";
 import Database from "better-sqlite3";
-import { NotFound, aggregate, part, projection, refuse, sqlite, t, unique, versions } from "troupe";
+import type { PersonalFields, StandardSchema } from "troupe";
+import { NotFound, aggregate, part, projection, refuse, sqlite, t, unique, versions, work } from "troupe";
 import { given, project, startNode } from "troupe/testing";
 
 const meter = aggregate("meter", {
@@ -76,7 +77,14 @@ const card = (personal: object) =>
   aggregate("card", {
     state: { name: t.string.default("") },
     commands: { Sign: signed },
-    events: { Signed: versions({ user: t.int, who: t.string }).next(signed, ({ user, who }) => ({ user, name: who, born: new Date(0), notes: {} })) },
+    events: {
+      Signed: versions({ user: t.int, who: t.string }).next(signed, ({ user, who }) => ({
+        user,
+        name: who,
+        born: new Date(0),
+        notes: {},
+      })),
+    },
     decide: { Sign: (_, command, { emit }) => emit("Signed", command) },
     evolve: { Signed: (state, { name }) => (state.name = name) },
     personal,
@@ -90,32 +98,66 @@ void test("personal fields that would miss data are rejected", () => {
   assert.throws(() => card({ Signed: { 1: {}, 2: { name: { ...name, standin: "" } } } }), /no option "standin"/);
 });
 
-void test("an ambiguous personal field gets a warning", () => {
-  const pay = t.union("kind", { card: { no: t.string, holder: t.string }, voucher: { no: t.string } });
-  const to = t.array(t.object({ who: t.string, name: t.string, address: t.object({ street: t.string }) }));
-  const gift = (path: string, more = {}) =>
-    given(
-      aggregate("gift", {
-        state: {},
-        commands: {},
-        events: { Sent: { who: t.string, pay, to } },
-        decide: {},
-        evolve: { Sent() {} },
-        personal: { Sent: { [path]: { subject: "user", by: "who", ...more } } },
-      }),
-    );
-  const said: string[] = [];
-  const write = process.stderr.write.bind(process.stderr);
-  process.stderr.write = (line: string) => said.push(line) > 0;
+void test("a path names one member of a union or tuple, and by the object with the id", async () => {
+  const named = t.object({ name: t.string });
+  const item = { type: "object", properties: { name: { type: "string" } }, required: ["name"] };
+  const json = () => ({ type: "array", items: { type: "array", prefixItems: [item, item] } });
+  const validate = (value: unknown) => ({ value });
+  const pairs: StandardSchema<unknown, unknown> = {
+    "~standard": { version: 1, vendor: "tiny", validate, ...{ jsonSchema: { input: json, output: json } } },
+  };
+  const sent = {
+    who: t.string,
+    pays: t.array(
+      t.union("kind", { voucher: { no: t.int, code: t.string }, "credit.card": { no: t.string, code: t.string } }),
+    ),
+    pairs,
+    to: t.object({ who: t.string, address: named }),
+    raw: t.json,
+  };
+  const gift = (name: string, Sent: PersonalFields) =>
+    aggregate(name, {
+      state: {},
+      commands: { Send: sent },
+      events: { Sent: sent },
+      decide: { Send: (_, command, { emit }) => emit("Sent", command) },
+      evolve: { Sent() {} },
+      personal: { Sent },
+    });
+  const user = { subject: "user", by: "who" };
+  const gifts = gift("gift", {
+    "pays[kind=credit.card].no": user,
+    "pays.code": { ...user, everyMember: true },
+    "pairs.1.name": user,
+    "to.address.name": { ...user, by: "../who" },
+    "raw[n=1].name": user,
+  });
+  const node = await startNode([gifts], { timeoutMs: 120_000 });
+  const erase = async (who: string) => {
+    await commandLine(node.url)("erase", `user/${who}`, "--why", "test");
+    return (await commandLine(node.url)("events", "gift/g")).match(/\b(777|[A-Z]{3,})\b(?=["},])/g)?.join();
+  };
   try {
-    gift("pay.no", { everyMember: true });
-    for (const path of ["pay.holder", "to.name", "pay.no", "to.address.street"]) gift(path);
+    await node.client.send(gifts, "g", "Send", {
+      who: "ann",
+      pays: [
+        { kind: "voucher", no: 777, code: "ONE" },
+        { kind: "credit.card", no: "CARD", code: "TWO" },
+      ],
+      pairs: [
+        [{ name: "SHOP" }, { name: "ANN" }],
+        [{ name: "BANK" }, { name: "ANNIE" }],
+      ],
+      to: { who: "bob", address: { name: "BOB" } },
+      raw: [{ n: 1, name: "FIRST" }, { n: 2, name: "SECOND" }, { name: "THIRD" }],
+    });
+    assert.equal(await erase("ann"), "777,SHOP,BANK,BOB,SECOND,THIRD");
+    assert.equal(await erase("bob"), "777,SHOP,BANK,SECOND,THIRD");
+    for (const path of ["pays[kind=card].no", "pays[type=voucher].code", "pairs.2.name", "pays.0.code"])
+      await assert.rejects(work([gift("wrong", { [path]: user })], { nodes: node.url }), /no such field/);
   } finally {
-    process.stderr.write = write;
+    await node.stop();
   }
-  assert.equal(said.length, 2);
-  assert.match(said[0], /Sent.pay.no: several members/);
-  assert.match(said[1], /by cannot name the field "who"/);
 });
 
 void test("a node erases a person, and tells the projection", async () => {
@@ -136,13 +178,21 @@ void test("a node erases a person, and tells the projection", async () => {
   const node = await startNode([cards, names.into(sqlite(db))], { timeoutMs: 120_000 });
   try {
     for (const user of [1, 2, 2, 1])
-      await node.client.send(cards, "c", "Sign", { user, name: `Name ${user}`, born: new Date(1e11), notes: { a: `Note ${user}` } });
+      await node.client.send(cards, "c", "Sign", {
+        user,
+        name: `Name ${user}`,
+        born: new Date(1e11),
+        notes: { a: `Note ${user}` },
+      });
     await node.idle();
     await commandLine(node.url)("erase", "user/1", "--why", "she asked");
     assert.deepEqual(db.prepare("SELECT name FROM names").all(), [{ name: "user/1" }, { name: "Name 2" }]);
     assert.match(JSON.stringify(db.prepare("SELECT event FROM troupe_parked").all()), /^(?!.*Name 1).*Name 2/);
     const events = await commandLine(node.url)("events", "card/c");
-    assert.deepEqual(events.match(/N[a-z]+ \d|19\d\d-/g)?.join(), "1970-,Name 2,1973-,Note 2,Name 2,1973-,Note 2,1970-");
+    assert.deepEqual(
+      events.match(/N[a-z]+ \d|19\d\d-/g)?.join(),
+      "1970-,Name 2,1973-,Note 2,Name 2,1973-,Note 2,1970-",
+    );
     assert.match((await node.client.state(cards, "c")).state.name, /^erased-/);
   } finally {
     await node.stop();
@@ -162,7 +212,9 @@ void test("unique values go with their owner, and so does marked metadata", asyn
   assert.throws(() => unique("email", { owner: "User" }), /owner: expected an aggregate/);
   const node = await startNode([user, email], { timeoutMs: 120_000 });
   const register = (id: string, mail: string, claims = [email.claim(mail, id)]) =>
-    node.client.together([part(user, id, "Register", { mail }), ...claims], { metadata: { ip: "192.0.2.7", tenant: "acme" } });
+    node.client.together([part(user, id, "Register", { mail }), ...claims], {
+      metadata: { ip: "192.0.2.7", tenant: "acme" },
+    });
   try {
     for (const id of ["ann", "bob", "cy"]) await register(id, `${id}@example.com`);
     await commandLine(node.url)("delete", "user/ann", "--why", "she asked", "--now");

@@ -13,7 +13,11 @@ public @interface Personal {
     /** Returns the kind of person, such as "customer". */
     String value();
 
-    /** Returns the stored name of the field with the person's id. By default the entity's id is the person's. */
+    /**
+     * Returns the stored name of the field with the person's id, in the nearest record around the component or else in
+     * the entity's latest event that has it. "$.who" means only the latter, and "../who" one record up. By default the
+     * entity's id is the person's.
+     */
     String by() default "";
 
     /** Returns the JSON that replaces the field, so a text or date has quotes. A plain text field needs none. */

@@ -37,6 +37,7 @@ import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicInteger;
+import java.util.regex.Pattern;
 import java.util.stream.Collectors;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.Test;
@@ -47,7 +48,7 @@ class ClientTest {
 
     @RegisterExtension
     static final TroupeExtension TROUPE =
-            new TroupeExtension(Purse.class, NAMES, new Mapper("payments", message -> PurseCommands.add(
+            new TroupeExtension(Purse.class, Meeting.class, NAMES, new Mapper("payments", message -> PurseCommands.add(
                             message.get("n").longValue())
                     .to("p")));
 
@@ -169,6 +170,23 @@ class ClientTest {
         contains("complete", troupe(TROUPE.node().url(), "erase", "purse/" + id, "--why", "test"));
         contains("erased-", client.state(Purse.class, id).name);
         assertEquals(Optional.empty(), NAMES.owner(client, "Eve"));
+    }
+
+    private String namesAfterErasing(String person) {
+        troupe(TROUPE.node().url(), "erase", person, "--why", "test");
+        return Pattern.compile("\"name\":\"(\\w+)")
+                .matcher(troupe(TROUPE.node().url(), "events", "meeting/" + id))
+                .results()
+                .map(found -> found.group(1))
+                .collect(Collectors.joining(" "));
+    }
+
+    @Test
+    void anErasureReplacesOnlyTheMarkedMemberOfAUnionOrTuple() {
+        client.send(id, MeetingCommands.hold());
+        assertEquals("Cups Ann gone Hats Cy", namesAfterErasing("clerk/1"));
+        assertEquals("Cups Ann gone Hats erased", namesAfterErasing("guest/1"));
+        assertEquals("Cups erased gone Hats erased", namesAfterErasing("guest/2"));
     }
 
     @Test

@@ -190,43 +190,6 @@ class JsonTest {
                 .toList();
     }
 
-    sealed interface Party {}
-
-    record Customer(@Personal("customer") String name) implements Party {}
-
-    record Employee(@Personal("employee") String name) implements Party {}
-
-    @Test
-    void aMarkerReachesNoOtherValue() {
-        record Shop(String name) {}
-        @Inline
-        record Deal(Customer buyer, Shop shop) {}
-        @Inline
-        record Noted(Customer buyer, Map<String, String> notes) {}
-        @Inline
-        record Raw(Customer buyer, JsonNode rest) {}
-        @Inline
-        record Couple(Customer one, Customer other) {}
-        record Signed(Party by) {}
-        record Dealt(Deal by) {}
-        record Annotated(Noted by) {}
-        record Imported(Raw by) {}
-        record Shared(Couple by, Shop shop) {}
-        for (Class<?> event : List.of(Signed.class, Dealt.class, Annotated.class, Imported.class)) {
-            fails("by.name: another member", () -> marked(event));
-        }
-        assertEquals(List.of("by.name"), marked(Shared.class));
-    }
-
-    @Test
-    void byDoesNotSkipAnEnclosingRecord() {
-        record Address(@Personal(value = "user", by = "who") String street) {}
-        record Recipient(String who, Address address) {}
-        record Gift(String who, List<Recipient> to) {}
-        fails("to.address.street: by cannot name", () -> marked(Gift.class));
-        assertEquals(List.of("address.street"), marked(Recipient.class));
-    }
-
     @Test
     void personalJsonNeedsAStandIn() {
         record Bare(@Personal("user") List<JsonNode> forms) {}

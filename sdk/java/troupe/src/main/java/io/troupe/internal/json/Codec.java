@@ -30,7 +30,7 @@ public abstract class Codec {
     /** Reports the personal fields within a value at this path. */
     void findPersonal(String path, PersonalFields found) {
         if (this == Json.TREE) {
-            found.addOpaque(path);
+            found.checkOpaque(path);
         }
     }
 

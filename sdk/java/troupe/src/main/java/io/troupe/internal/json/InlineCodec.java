@@ -94,7 +94,13 @@ final class InlineCodec extends Codec {
 
     @Override
     void findPersonal(String path, PersonalFields found) {
-        members.forEach(member -> member.codec().findPersonal(path, found));
+        if (only() != null) {
+            only().findPersonal(path, found);
+            return;
+        }
+        for (int i = 0; i < members.size(); i++) {
+            found.follow(Json.object().numberNode(i), members.get(i).codec(), path);
+        }
     }
 
     @Override

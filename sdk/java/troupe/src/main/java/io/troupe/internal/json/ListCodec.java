@@ -68,7 +68,7 @@ final class ListCodec extends Codec {
 
     @Override
     void findPersonal(String path, PersonalFields found) {
-        item.findPersonal(path, found);
+        found.follow(Json.object().arrayNode(), item, path);
     }
 
     @Override

@@ -86,8 +86,7 @@ final class MapCodec extends Codec {
 
     @Override
     void findPersonal(String path, PersonalFields found) {
-        found.addUnmarked(path + ".*");
-        item.findPersonal(path + ".*", found);
+        found.follow(Json.object().nullNode(), item, path + ".*");
     }
 
     @Override

@@ -2,43 +2,34 @@ package io.troupe.internal.json;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
+import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.node.ObjectNode;
+import com.fasterxml.jackson.databind.node.TextNode;
 import io.troupe.Personal;
 import io.troupe.internal.Arguments;
 import java.util.ArrayList;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Set;
-import java.util.stream.IntStream;
 
 /** Finds the fields of an event that are marked as personal, as Personal messages of work.proto. */
 public final class PersonalFields {
-    private final List<Place> marks = new ArrayList<>();
-    private final List<Place> places = new ArrayList<>();
+    private final List<ObjectNode> marks = new ArrayList<>();
     private final List<List<ObjectCodec.Member>> open = new ArrayList<>();
     private final Set<Object> recursive = new HashSet<>();
 
-    /** A value in the event, with its marker or null. An opaque place stands for any path below its own. */
-    private record Place(String path, Personal personal, boolean isOpaque) {
-        boolean isReachedBy(String marked) {
-            String[] own = path.split("\\.");
-            String[] other = marked.split("\\.");
-            return (isOpaque ? own.length < other.length : own.length == other.length)
-                    && IntStream.range(0, own.length)
-                            .allMatch(i -> own[i].equals(other[i]) || own[i].equals("*") || other[i].equals("*"));
-        }
-    }
+    /** The steps from the event to the current value. */
+    private final List<JsonNode> route = new ArrayList<>();
+
+    /** The path of the component that is being searched, if it has a marker without a stand-in. */
+    private String textPath;
 
     private PersonalFields() {}
 
     public static List<ObjectNode> of(Codec event) {
         PersonalFields found = new PersonalFields();
         event.findPersonal("", found);
-        found.marks.forEach(found::checkReach);
-        return found.marks.stream()
-                .distinct()
-                .map(one -> mark(one.personal, one.path))
-                .toList();
+        return found.marks;
     }
 
     /** Returns a marker that names its field itself. */
@@ -55,45 +46,32 @@ public final class PersonalFields {
                 .put("stand_in", personal.standIn());
     }
 
-    void addUnmarked(String path) {
-        places.add(new Place(path, null, false));
+    /** Searches a value that is one step further on the route. */
+    void follow(JsonNode step, Codec codec, String path) {
+        route.add(step);
+        codec.findPersonal(path, this);
+        route.remove(route.size() - 1);
     }
 
-    void addOpaque(String path) {
-        places.add(new Place(path, null, true));
-    }
-
-    /** The node erases every value at a marker's path, in all members of a union and all items of a tuple. */
-    private void checkReach(Place marked) {
+    void checkOpaque(String path) {
         Arguments.check(
-                places.stream().allMatch(one -> marked.personal.equals(one.personal) || !one.isReachedBy(marked.path)),
-                "%s: another member of the union or tuple has a value at this path without the same @Personal, which an"
-                        + " erasure would destroy too; give the fields different names, or the same marker",
-                marked.path);
-        Arguments.check(
-                !marked.personal.standIn().isEmpty() || !places.contains(new Place(marked.path, null, true)),
+                !path.equals(textPath),
                 "%s: a JsonNode may hold more than text, so @Personal needs a standIn, such as \"{}\"",
-                marked.path);
+                path);
     }
 
-    /** The node looks for the id beside the marked field and at the top of events, but not in between. */
-    private void checkBy(String path, String by) {
-        List<Boolean> hasId = open.stream()
-                .map(members -> members.stream().anyMatch(one -> one.name().equals(by)))
-                .toList();
-        int nearest = hasId.lastIndexOf(true);
-        Arguments.check(
-                nearest <= 0 || nearest == open.size() - 1,
-                "%s: by cannot name the field \"%s\" of an enclosing record, so an erasure would miss the value;"
-                        + " put the id beside it, or mark the whole field beside the id, with a standIn",
-                path,
-                by);
+    /** A marker needs its route only within a union or tuple, where its path may reach other members too. */
+    private void add(Personal personal, String path, String name) {
+        ObjectNode mark = mark(personal, path);
+        if (route.stream().anyMatch(step -> step.isInt() || step.isObject())) {
+            mark.put("route", mark.arrayNode().addAll(route).add(name).toString());
+        }
+        marks.add(mark);
     }
 
     void search(String title, List<ObjectCodec.Member> members, String prefix) {
         if (open.contains(members)) {
             recursive.add(members);
-            addOpaque(prefix);
             return;
         }
         open.add(members);
@@ -101,8 +79,6 @@ public final class PersonalFields {
         for (ObjectCodec.Member member : members) {
             String path = prefix.isEmpty() ? member.name() : prefix + "." + member.name();
             Personal personal = member.personal();
-            Place place = new Place(path, personal, false);
-            places.add(place);
             if (personal != null) {
                 Arguments.check(
                         personal.field().isEmpty(),
@@ -117,10 +93,10 @@ public final class PersonalFields {
                     throw new IllegalArgumentException(
                             path + ": standIn must be JSON that fits the field" + hint + ": " + e.getMessage(), e);
                 }
-                checkBy(path, personal.by());
-                marks.add(place);
+                add(personal, path, member.name());
             }
-            member.codec().findPersonal(path, this);
+            textPath = personal != null && personal.standIn().isEmpty() ? path : null;
+            follow(TextNode.valueOf(member.name()), member.codec(), path);
         }
         open.remove(members);
         Arguments.check(

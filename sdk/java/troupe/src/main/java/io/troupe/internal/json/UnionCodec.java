@@ -43,7 +43,7 @@ final class UnionCodec extends Codec {
 
     @Override
     void findPersonal(String path, PersonalFields found) {
-        byTag.values().forEach(member -> member.findPersonal(path, found));
+        byTag.forEach((name, member) -> found.follow(Json.object().put(tag, name), member, path));
     }
 
     @Override
