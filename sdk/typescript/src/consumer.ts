@@ -133,7 +133,11 @@ export class Session {
       const report = new Writer().number(1, this.id);
       for (const { ticket, status, error = "", event, position, reply, parked } of batch) {
         const start = report.begin(2);
-        report.number(1, ticket).number(2, status).bytes(3, error && shortened(error)).number(4, event);
+        report
+          .number(1, ticket)
+          .number(2, status)
+          .bytes(3, error && shortened(error))
+          .number(4, event);
         report.bytes(5, position).bytes(6, reply).number(7, parked).end(start);
       }
       try {

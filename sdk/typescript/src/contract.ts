@@ -118,8 +118,7 @@ class Schemas {
     let made: Schema[] | undefined;
     const schemas = (): Schema[] => (made ??= fields.map((field) => this.#field(field)));
     const read = (given: unknown, mode?: Mode): Values => {
-      if (tagOf(given) !== "Object" || given instanceof Numeral)
-        return expected("an object", given);
+      if (tagOf(given) !== "Object" || given instanceof Numeral) return expected("an object", given);
       const entries: [string, unknown][] = [];
       for (const name of mode === "lenient" ? [] : Object.keys(given as Values)) {
         if (names.includes(name)) continue;

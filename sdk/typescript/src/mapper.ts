@@ -45,7 +45,8 @@ function print(result: Mapped): string {
     result.catch(() => undefined);
     throw new TypeError("a mapper cannot be async");
   }
-  if (typeof result !== "object" || result === null || !("aggregate" in result)) return t.json.stringify(result ?? null);
+  if (typeof result !== "object" || result === null || !("aggregate" in result))
+    return t.json.stringify(result ?? null);
   const [{ type, id, name, payload, expected }] = encodeParts([result]);
   if (expected !== undefined) throw new TypeError("a mapper's command cannot have `expected`");
   return `{"entity":${JSON.stringify(`${type}/${id}`)},"command":${JSON.stringify(name)},"data":${payload || "{}"}}`;

@@ -23,8 +23,7 @@ export function printMetadata(metadata: Metadata | undefined): string {
   const wrong = (problem: string): never => {
     throw new BadRequest(`metadata: ${problem}`);
   };
-  if (tagOf(metadata) !== "Object")
-    wrong(`expected an object of strings, found ${show(metadata)}`);
+  if (tagOf(metadata) !== "Object") wrong(`expected an object of strings, found ${show(metadata)}`);
   const entries = Object.entries(metadata).filter(([, value]) => value !== undefined);
   if (entries.length > KEYS_MAX) wrong(`has ${entries.length} keys; the limit is ${KEYS_MAX}`);
   for (const [key, value] of entries) {

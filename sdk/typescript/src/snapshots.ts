@@ -47,7 +47,7 @@ export function describeShared(state: unknown): string {
   for (const [owner, path] of firsts) {
     if (ArrayBuffer.isView(owner) || (Array.isArray(owner) && !owner.some(isObject))) continue;
     for (const key of Object.keys(owner)) {
-      const part = (owner as Struct)[key];
+      const part = owner[key];
       if (!isObject(part)) continue;
       const first = firsts.get(part);
       if (first) links.push([[...path, key], first]);

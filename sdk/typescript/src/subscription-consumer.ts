@@ -52,7 +52,10 @@ export class SubscriptionConsumer extends Consumer {
     const join = new Writer().number(1, 1).bytes(3, tag).number(4, version).bytes(5, source).bytes(6, this.#code);
     for (const type of declarations.filter.sort()) join.bytes(2, type);
     writeStart(declarations.writeReads(join, this.member.served), start);
-    join.number(17, Math.max(1, Math.min(causeWaitMs, 86_400_000))).number(25, !!forget).number(26, !!changed);
+    join
+      .number(17, Math.max(1, Math.min(causeWaitMs, 86_400_000)))
+      .number(25, !!forget)
+      .number(26, !!changed);
     return join.number(27, true).number(28, batch);
   }
 

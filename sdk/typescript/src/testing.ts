@@ -109,7 +109,8 @@ function checkDefinition(rules: Rules | undefined): void {
   if (slips.length > 0) doubt(slips.join("\n"), failure);
 }
 
-const check = (place: string, options: unknown, known: string[]): void => inTest(() => checkOptions(place, options, known));
+const check = (place: string, options: unknown, known: string[]): void =>
+  inTest(() => checkOptions(place, options, known));
 
 /** The time and the metadata that an event gets in this setting. */
 const stampOf = ({ timeMs, metadata }: Setting) => ({ timeMs, metadata: parseMetadata(printMetadata(metadata)) });

@@ -82,7 +82,8 @@ export function logDoubtfulOwners(served: ReadonlyMap<string, Rules>, log: Logge
     const marks = (served.get(owner)?.personal ?? []) as { subject?: string; by?: string }[];
     const kinds = marks.flatMap(({ subject, by }) => (subject && !by ? [subject] : []));
     if (!owner) log.info(`unique "${name}" has no owner, so a value stays taken when its owner is deleted or erased`);
-    else if (!served.has(owner)) log.warn(`unique "${name}": this worker serves no aggregate "${owner}"; check the owner's name`);
+    else if (!served.has(owner))
+      log.warn(`unique "${name}": this worker serves no aggregate "${owner}"; check the owner's name`);
     else if (kinds.length > 0 && !kinds.includes(owner))
       log.warn(
         `unique "${name}": its values are released by \`troupe erase ${owner}/ID\`, but the fields of that aggregate are ` +
@@ -112,7 +113,8 @@ export function unique<N extends string>(name: N, options: UniqueOptions = {}): 
   const kind = typeof options.owner === "object" ? options.owner?.name : options.owner;
   if (options.owner !== undefined && !(typeof kind === "string" && /^[a-z][a-z0-9_-]{0,31}$/.test(kind)))
     wrong(`owner: expected an aggregate, or its name such as "user", found ${show(options.owner)}`);
-  if (kind) values.rules.personal.push({ event: "Claimed", field: "owner", subject: kind, by: "owner", with_entity: true });
+  if (kind)
+    values.rules.personal.push({ event: "Claimed", field: "owner", subject: kind, by: "owner", with_entity: true });
   values.rules.owner = kind ?? "";
 
   // No message quotes the value, which may be personal data.

@@ -178,6 +178,11 @@ test("a constant that is taken for a value of the process still counts for snaps
   const files = { "main.mjs": main, "jobs.mjs": JOBS, "setup.cjs": "exports.port = 80;" };
   const before = run(write(files));
   // Another start, in which the garbage collector takes the script of setup.cjs.
-  assert.equal(execFileSync(process.execPath, ["--expose-gc", write(files)]).toString().trim(), before);
+  assert.equal(
+    execFileSync(process.execPath, ["--expose-gc", write(files)])
+      .toString()
+      .trim(),
+    before,
+  );
   assert.ok(run(write(files, ["2026", "2025"])) !== before);
 });

@@ -67,7 +67,10 @@ test("reached says why the projection has stopped, and nothing recovers meanwhil
     const byShard = new Map<number, number>();
     for (let id = 0; byShard.size < 3; id++) byShard.set((await send(id, id)).shard, id);
     const [first, second, healthy] = byShard.values();
-    for (const [id, n] of [[first, 100], [second, 200]]) {
+    for (const [id, n] of [
+      [first, 100],
+      [second, 200],
+    ]) {
       const sent = await send(id, n);
       const why = RegExp(`its state is "stopped" at ${sent.shard}:${sent.offset}, with the error: .*${n} is not liked`);
       await until(() => view.reached(sent, { timeoutMs: 1 }).catch((error: Timeout) => why.test(error.message)));
@@ -211,7 +214,9 @@ test("a rebuild ends the one that another cluster has left", async () => {
     await view.reached(await add("orphan", 1));
     await view.reached(await add("orphan", 2));
   });
-  const [{ state }] = (await view.sql`SELECT state FROM troupe_projections WHERE name = 'orphan'`) as [{ state: string }];
+  const [{ state }] = (await view.sql`SELECT state FROM troupe_projections WHERE name = 'orphan'`) as [
+    { state: string },
+  ];
   const known = JSON.parse(state) as { live: object; last: number };
   const next = { ...known.live, generation: known.last + 1, place: null, awaited: false };
   const changed = JSON.stringify({ ...known, cluster: "ff", last: next.generation, next });

@@ -137,7 +137,10 @@ test("a worker that was told to stop is no second worker", async () => {
   }
   ending?.abort();
   await Promise.all(workers);
-  assert.deepEqual(lines.filter((line) => line.includes("already")), []);
+  assert.deepEqual(
+    lines.filter((line) => line.includes("already")),
+    [],
+  );
 });
 
 test("calls that wait for a worker hold up no others", async () => {

@@ -45,7 +45,13 @@ void test("slips are rejected before any event", async () => {
   assert.throws(() => loose("s", [game], { Scored: fine }), /third argument must be a function/);
   assert.throws(() => loose("s", [game], function* () {}), /must not be a generator/);
   assert.throws(() => loose("s", [game], (event: unknown, tools: unknown) => [event, tools]), /gets only \(events\)/);
-  assert.throws(() => loose("s", [game], async () => { void Promise.resolve(); }), /awaits nothing/);
+  assert.throws(
+    () =>
+      loose("s", [game], async () => {
+        void Promise.resolve();
+      }),
+    /awaits nothing/,
+  );
   assert.throws(() => loose("s", [game], fine, { batchSize: 5 }), /did you mean "batch"/);
   assert.throws(() => loose("s", [game], fine, { batch: 2001 }), /from 1 to 2000/);
   assert.throws(() => loose("s", [game], fine, { onError: "park" }), /no option "onError"/);
@@ -63,10 +69,22 @@ void test("the kit fails a function that counts repeats, or drops its promises",
   assert.equal((await run(careful)).get("a"), 3);
   assert.equal((await run(careful)).get("a"), 6);
   assert.equal((await run(careful, played.when("End"))).size, 0);
-  await assert.rejects(run((events) => events.forEach(add)), /sums does not tolerate repeats.*game\/a event 1.*3.*6/);
-  await assert.rejects(run((events) => events.forEach(async (one) => add(one))), /forEach does not wait/);
-  await assert.rejects(run((events) => events.forEach(() => Promise.reject(new Error()))), /forEach does not wait/);
-  await assert.rejects(run((events) => events.map(() => Promise.reject(new Error("late")))), /late/);
+  await assert.rejects(
+    run((events) => events.forEach(add)),
+    /sums does not tolerate repeats.*game\/a event 1.*3.*6/,
+  );
+  await assert.rejects(
+    run((events) => events.forEach(async (one) => add(one))),
+    /forEach does not wait/,
+  );
+  await assert.rejects(
+    run((events) => events.forEach(() => Promise.reject(new Error()))),
+    /forEach does not wait/,
+  );
+  await assert.rejects(
+    run((events) => events.map(() => Promise.reject(new Error("late")))),
+    /late/,
+  );
 });
 
 void test("the test node waits for a subscription", async () => {
@@ -83,18 +101,22 @@ void test("notices come between the batches, which have their size", async () =>
     forget: ({ id }) => calls.push(`forget ${id}`),
     changed: ({ fields }, { id }) => calls.push(`${fields[0]} of ${id}`),
   });
-  await working([ordered], async () => {
-    await joined("ordered");
-    await score("o", [1, 2, 3]);
-    await until(() => calls.length === 2);
-    await cli("redact", "game/o", "1", "--set", "n=0", "--why", "a test");
-    await cli("projection", "pause", "ordered");
-    await score("o", [4]);
-    await node.client.send(game, "o", "End");
-    await cli("projection", "resume", "ordered");
-    await until(() => calls.length >= 5);
-    assert.deepEqual(calls, [[1, 2], [3], "Scored.n of o", [4], "forget o"]);
-  }, { nodes });
+  await working(
+    [ordered],
+    async () => {
+      await joined("ordered");
+      await score("o", [1, 2, 3]);
+      await until(() => calls.length === 2);
+      await cli("redact", "game/o", "1", "--set", "n=0", "--why", "a test");
+      await cli("projection", "pause", "ordered");
+      await score("o", [4]);
+      await node.client.send(game, "o", "End");
+      await cli("projection", "resume", "ordered");
+      await until(() => calls.length >= 5);
+      assert.deepEqual(calls, [[1, 2], [3], "Scored.n of o", [4], "forget o"]);
+    },
+    { nodes },
+  );
 });
 
 void test("a failing event is found, and can be skipped", async () => {
@@ -105,16 +127,23 @@ void test("a failing event is found, and can be skipped", async () => {
       done.add(n);
     }
   }
-  await working([subscription("picky", [game], picky, { start: "now" })], async (logged) => {
-    await joined("picky");
-    await score("picky", range(200));
-    await logged(/fails at .*game\/picky event 78.*not that one/);
-    await until(async () => (await cli("projection", "status", "picky")).includes("game/picky event 78"));
-    assert.deepEqual([...done], range(77));
-    await cli("projection", "skip", "picky");
-    await logged(/skips .*game\/picky event 78/);
-    assert.deepEqual([...done], range(200).filter((n) => n !== 77));
-  }, { nodes });
+  await working(
+    [subscription("picky", [game], picky, { start: "now" })],
+    async (logged) => {
+      await joined("picky");
+      await score("picky", range(200));
+      await logged(/fails at .*game\/picky event 78.*not that one/);
+      await until(async () => (await cli("projection", "status", "picky")).includes("game/picky event 78"));
+      assert.deepEqual([...done], range(77));
+      await cli("projection", "skip", "picky");
+      await logged(/skips .*game\/picky event 78/);
+      assert.deepEqual(
+        [...done],
+        range(200).filter((n) => n !== 77),
+      );
+    },
+    { nodes },
+  );
 });
 
 void test("a store that is down costs few calls, and loses nothing", async () => {
@@ -126,19 +155,23 @@ void test("a store that is down costs few calls, and loses nothing", async () =>
     if (mode === "rejecting" || events.length > 30) throw new Error("too many");
     done.push(...numbersOf(events));
   }
-  await working([subscription("patient", [game], patient, { start: "now" })], async (logged) => {
-    await joined("patient");
-    await score("patient", range(100));
-    await logged(/cannot reach its store/);
-    await until(() => sizes.length >= 2);
-    assert.deepEqual([...new Set(sizes.splice(0))], [100]);
-    mode = "rejecting";
-    await until(() => sizes.length >= 4);
-    assert.deepEqual(sizes.slice(0, 4), [100, 1, 100, 1]);
-    mode = "up";
-    await until(() => done.length >= 100);
-    assert.deepEqual(done, range(100));
-  }, { nodes });
+  await working(
+    [subscription("patient", [game], patient, { start: "now" })],
+    async (logged) => {
+      await joined("patient");
+      await score("patient", range(100));
+      await logged(/cannot reach its store/);
+      await until(() => sizes.length >= 2);
+      assert.deepEqual([...new Set(sizes.splice(0))], [100]);
+      mode = "rejecting";
+      await until(() => sizes.length >= 4);
+      assert.deepEqual(sizes.slice(0, 4), [100, 1, 100, 1]);
+      mode = "up";
+      await until(() => done.length >= 100);
+      assert.deepEqual(done, range(100));
+    },
+    { nodes },
+  );
 });
 
 void test("a stop finishes the batch, and only a new version starts again", async () => {
@@ -149,7 +182,11 @@ void test("a stop finishes the batch, and only a new version starts again", asyn
   }
   const run = (version: number, body: () => Promise<unknown>) =>
     working([subscription("slow", [game], slow, { start: "now", version })], body, { nodes });
-  await run(1, () => joined("slow").then(() => score("slow", [1])).then(() => until(() => seen.length > 0)));
+  await run(1, () =>
+    joined("slow")
+      .then(() => score("slow", [1]))
+      .then(() => until(() => seen.length > 0)),
+  );
   await score("slow", [2]);
   await run(1, () => until(() => seen.includes(2)));
   assert.deepEqual(seen, [1, 2]);
