@@ -113,10 +113,12 @@ void pr_json_rename(struct rt_bytes value, struct rt_bytes path, struct rt_bytes
 			continue;
 		}
 		pr_json_begin_part(out, is_last ? name : parts.key);
-		const struct rt_bytes inner =
-			matches && !is_last ? rt_bytes_of(dot + 1, path.size - first.size - 1)
-			: parts.has_keys    ? (struct rt_bytes){0}
-					    : path;
+		struct rt_bytes inner = {0};
+		if (matches && !is_last) {
+			inner = rt_bytes_of(dot + 1, path.size - first.size - 1);
+		} else if (!parts.has_keys) {
+			inner = path;
+		}
 		pr_json_rename(parts.value, inner, name, out, arena);
 	}
 	pr_buffer_str(out, parts.has_keys ? "}" : "]");
