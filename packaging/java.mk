@@ -1,10 +1,11 @@
 # sdk/java with Maven. Neither `make` nor `make test` needs it.
 #
-#   make java                the jars with their dependencies, and the example worker, in build/java
+#   make java                the jars with their dependencies, and the workers of the chaos tests, in build/java
 #   make install-java        the package and this build's node, into MAVEN_REPOSITORY
 #   make test-java           its tests, with real nodes and PostgreSQL, and Checkstyle
 #   make conformance-java    the conformance suite in Java; CONFORMANCE="'field-*' -v" goes to its runner
 #   make chaos-workers-java  `make chaos-workers` with Java, Python and TypeScript workers for the same accounts
+#   make chaos-everything-java  `make chaos-everything` with the application in Java
 JAVA_SDK := sdk/java
 JAVA_OUT := build/java
 MVN      ?= mvn
@@ -12,11 +13,12 @@ MAVEN_REPOSITORY ?= $(HOME)/.m2/repository
 # A build is too short for the optimizing compiler to pay off.
 JAVA_MVN  = MAVEN_OPTS="-XX:TieredStopAtLevel=1 $$MAVEN_OPTS" $(MVN) -B -q -f $(JAVA_SDK)
 JAVA_SOURCES := $(shell find $(JAVA_SDK) -name target -prune -o -type f -print 2>/dev/null)
+JAVAC         = javac -cp '$(JAVA_OUT)/lib/*' -processor io.troupe.processor.TroupeProcessor -d $(@D)
 JAVA_COLLECT  = rm -rf $(JAVA_OUT)/lib && mkdir -p $(JAVA_OUT) && \
   cp -r $(JAVA_SDK)/troupe-testing/target/dependency $(JAVA_OUT)/lib && touch $(JAVA_OUT)/lib.ok
 
-.PHONY: java install-java test-java conformance-java chaos-workers-java
-java: $(JAVA_OUT)/examples/Account.class
+.PHONY: java install-java test-java conformance-java chaos-workers-java chaos-everything-java
+java: $(JAVA_OUT)/examples/Account.class $(JAVA_OUT)/marked/EverythingApp.class $(JAVA_OUT)/unmarked/EverythingApp.class
 
 $(JAVA_OUT)/lib.ok: $(JAVA_SOURCES)
 	$(call say,MVN)
@@ -34,10 +36,16 @@ test-java:
 
 $(JAVA_OUT)/examples/Account.class: $(JAVA_OUT)/lib.ok
 	$(call say,JAVAC)
-	$(Q)javac -cp '$(JAVA_OUT)/lib/*' -processor io.troupe.processor.TroupeProcessor -d $(@D) $(JAVA_SDK)/examples/*.java
+	$(Q)$(JAVAC) $(JAVA_SDK)/examples/*.java
 
-chaos-workers-java: java
-	$(Q)$(MAKE) --no-print-directory chaos-workers CHAOS_ROUNDS="--java $(CHAOS_ROUNDS)"
+# The two releases of everything.py differ in their personal markers.
+$(JAVA_OUT)/%/EverythingApp.class: tests/chaos/EverythingApp.java $(JAVA_OUT)/lib.ok
+	$(call say,JAVAC)
+	$(Q)mkdir -p $(@D) && sed '$(if $(filter unmarked,$*),s/@Personal("wallet") //)' $< > $(@:.class=.java)
+	$(Q)$(JAVAC) $(@:.class=.java)
+
+chaos-workers-java chaos-everything-java: %-java: java
+	$(Q)$(MAKE) --no-print-directory $* CHAOS_ROUNDS="--java $(CHAOS_ROUNDS)"
 
 # A row starts about ten JVMs, so fewer rows run at once than in other languages.
 conformance-java: all java

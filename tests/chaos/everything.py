@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Everything at once: a random mix of commands, sagas, removals, restores and faults on real nodes.
 
-    tests/chaos/everything.py [--seed N] [--seconds N] [--nodes 1,3] [--length N] [--keep-going]
+    tests/chaos/everything.py [--seed N] [--seconds N] [--nodes 1,3] [--length N] [--keep-going] [--java]
     tests/chaos/everything.py --nodes 3 --steps 'open; delete 0; recover 1'
 
 A seed gives a sequence of the steps of everything_steps.py, and everything_world.py checks the result. After a
@@ -73,7 +73,9 @@ def main():
     parser.add_argument("--patience", type=float, default=Steps.patience, help="seconds that each wait may take")
     parser.add_argument("--shrink", type=float, default=120, help="seconds for making a failing sequence shorter")
     parser.add_argument("--keep-going", action="store_true", help="go on after a violation")
+    parser.add_argument("--java", action="store_true", help="run the application in Java, after `make java`")
     args = parser.parse_args()
+    Steps.has_java = args.java
     sizes, end = [int(size) for size in args.nodes.split(",")], time.monotonic() + args.seconds
     seed, violations = args.seed, 0
     while True:
@@ -84,7 +86,7 @@ def main():
             violations += 1
             print(f"VIOLATION with seed {seed}: {violation}", flush=True)
             short = "; ".join(shrink(played, nodes, violation, args.shrink))
-            print(f"  everything.py --nodes {nodes} --steps '{short}'", flush=True)
+            print(f"  everything.py{' --java' * args.java} --nodes {nodes} --steps '{short}'", flush=True)
         seed += 1
         if time.monotonic() >= end or (violations and not args.keep_going):
             print(f"{seed - args.seed} seeds from {args.seed}, {violations} violations")

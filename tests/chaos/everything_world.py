@@ -18,7 +18,7 @@ from cli import DONE, run_troupe  # noqa: E402
 from cluster import ClusterTest  # noqa: E402
 from effects import save  # noqa: E402
 from everything_app import Name, Wallet  # noqa: E402
-from node import let_the_clock_move, until  # noqa: E402
+from node import ROOT, let_the_clock_move, until  # noqa: E402
 from receiver import Receiver  # noqa: E402
 from troupe import Client  # noqa: E402
 from troupe_client import OK, RetryingClient  # noqa: E402
@@ -28,6 +28,7 @@ BANK = "bank"
 MONEY = 1_000_000  # in the wallets, and as much in the built-in accounts. No step adds or takes any.
 STAND_IN = re.compile(r"erased-\d+-\d+")
 MISSED = "events were removed before they were read"
+JAVA = ["java", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData", "-XX:+UseSerialGC", "-Xmx256m"]
 
 
 @dataclasses.dataclass
@@ -43,6 +44,7 @@ class World(ClusterTest):
     has_held_runs = False  # A restore holds the runs of erased entities for the operator,
     has_held_timers = False  # and their timers.
     release = "marked"
+    has_java = False  # The programs are then EverythingApp.java.
     rate = 1  # of a wallet's worth
     takes_mail = True
 
@@ -124,9 +126,13 @@ class World(ClusterTest):
 
     def start_program(self, name):
         if name not in self.programs:
+            program = [sys.executable, app.__file__]
+            if self.has_java:  # SQLite's driver unpacks a library, which a kill leaves behind.
+                program = [*JAVA, "-Djava.io.tmpdir=" + self.directory, "-cp",
+                           f"{ROOT}/build/java/{self.release}:{ROOT}/build/java/lib/*", "EverythingApp"]
             with open(os.path.join(self.directory, name + ".log"), "a") as log:
                 self.programs[name] = subprocess.Popen(
-                    [sys.executable, app.__file__, *([self.read_file] if name == "reader" else [])],
+                    [*program, *([self.read_file] if name == "reader" else [])],
                     env={**os.environ, "LD_PRELOAD": "", "TROUPE_URL": self.url, "TROUPE_RELEASE": self.release,
                          "WALLET_RATE": str(self.rate)},
                     stderr=log)

@@ -281,11 +281,12 @@ def stage_spin(driver):
 
 
 def stage_java(driver):
-    """The Java package's tests and Checkstyle, and a few rows of `make conformance-java`."""
+    """The Java package's tests and Checkstyle, one sequence of everything.py, and a few rows of conformance."""
     driver.build()
     run = driver.execute(["make", "--no-print-directory", "test-java"], "java", 900)
     rows = ["tests/conformance/run.py", "--language", "java", "helper-corrected", "values", "evicted"]
     cases = driver.script_cases("sdk/java", run) + driver.script("tests/java/generated.py", 600)
+    cases += driver.script("tests/java/everything_java.py", 600)
     return cases + driver.script_cases(
         "tests/conformance/java", driver.execute([sys.executable, *rows], "conformance-java", 600, SCRIPT_ENV))
 
@@ -329,7 +330,7 @@ STAGES = {
     "compat": (stage_compat, "stores, programs and responses of earlier releases"),
     "conformance": (stage_conformance, "the protocol of workers; each kind of change as deploy and as rollback"),
     "spin": (stage_spin, "models of membership change, hand-off, transactions and runs, every state"),
-    "java": (stage_java, "the Java package: its tests, Checkstyle and a few rows of the conformance suite"),
+    "java": (stage_java, "the Java package: its tests, Checkstyle, and samples of chaos and conformance"),
     "mutants": (stage_mutants, "some broken rules of consensus, each seen by its test"),
     "explore": (stage_explore, "every order of events in small groups of the real Raft core"),
     "sim": (stage_sim, "groups of replicas on a simulated network and disk, from seeds"),
