@@ -2,6 +2,7 @@
 """Projections of Python and TypeScript programs in one SQLite file, with this package and those of 0.6.0 and 0.14.0."""
 import contextlib
 import os
+import re
 import sqlite3
 import subprocess
 import tarfile
@@ -154,6 +155,20 @@ class Packages(unittest.TestCase):
         self.start("new", "js", "rows", "two", "1")
         self.assertEqual(self.start("new", "js", "rows", "", "1", "rebuild").wait(), 0)
         self.has(at, "new", "js", "rows", "two")
+
+    def test_a_worker_of_another_cluster_does_not_rebuild_on_request_while_the_owner_runs(self) -> None:
+        self.start("new", "py", "rows", "production", "1")
+        self.has(self.open("a", "b"), "new", "py", "rows")
+        with contextlib.closing(sqlite3.connect(self.home / "db", timeout=60)) as db:
+            until(self, lambda: db.execute("SELECT state ->> 'cluster' FROM troupe_projections").fetchone()[0])
+        production, self.node = self.node, self.enterContext(Node(args=["--shards", "4", "--workers", "1"]))
+        self.assertEqual(self.start("new", "py", "rows", "", "2", "rebuild").wait(), 0)
+        self.start("new", "py", "rows", "trial", "2")
+        until(self, lambda: re.search("another cluster writes|being built", (self.home / "log").read_text()))
+        self.assertNotIn("being built", (self.home / "log").read_text())
+        self.node = production
+        self.open("c")
+        until(self, lambda: self.rows("rows") == [(id, "production") for id in "abc"])
 
 
 if __name__ == "__main__":

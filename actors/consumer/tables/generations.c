@@ -226,6 +226,12 @@ enum ac_task_end ac_generations_check_rebuild(struct ac_task *task)
 	return generations_check_claim(task);
 }
 
+bool ac_generations_is_asked(const struct ac_task *task, bool is_first)
+{
+	return generations_can_rebuild(task) &&
+	       (is_first ? ac_generations_writes : ac_generations_builds)(task, task->asked);
+}
+
 /* Removes a program's request for a rebuild, and lets the task begin again. */
 static enum ac_task_end generations_drop_request(struct ac_task *task)
 {
@@ -238,8 +244,9 @@ static enum ac_task_end generations_drop_request(struct ac_task *task)
 /* A request that cannot be met is dropped, or it would keep all workers from the live tables. */
 static enum ac_task_end generations_start_asked(struct ac_task *task)
 {
-	/* The program did not know its cluster. The one that fills the new tables says so. */
-	ac_json_put(task->state, "cluster", json_null());
+	if (ac_generations_is_foreign(task)) {
+		ac_json_put(task->state, "cluster", json_string(task->cluster));
+	}
 	task->asked = NULL;
 	const enum ac_task_end end = ac_generations_rebuild(task, true);
 	if (end != AC_TASK_FAILED) {
@@ -263,8 +270,7 @@ static enum ac_task_end generations_start_needed(struct ac_task *task, bool is_f
 	if (task->asked != NULL && ac_json_number(task->asked, "version") < newest) {
 		return generations_drop_request(task);
 	}
-	if (generations_can_rebuild(task) &&
-		(is_first ? ac_generations_writes : ac_generations_builds)(task, task->asked)) {
+	if (ac_generations_is_asked(task, is_first)) {
 		return generations_start_asked(task);
 	}
 	if (!generations_can_rebuild(task) || ac_generations_is_foreign(task)) {

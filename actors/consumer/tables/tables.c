@@ -73,6 +73,41 @@ static enum ac_task_end tables_note_gone(struct ac_task *task, const char *why)
 					 task->position != NULL ? task->position : "", "why", why));
 }
 
+/* Fails if a worker of another cluster writes the tables. Such a worker removes this note at once.
+ * Other workers of this cluster put it back, so one look at the end could miss its removal. */
+static enum ac_task_end tables_challenge(struct ac_task *task)
+{
+	const char *why = ac_generations_is_foreign(task)
+				  ? tables_foreign(task)
+				  : ac_json_text(tables_session(task, "live"), "gone");
+	const json_t *live = ac_json_child(task->state, "live");
+	if (why[0] == '\0') {
+		return AC_TASK_OK;
+	}
+	AC_TASK_TRY(tables_note_gone(task, why));
+	for (json_int_t ms = 0; ac_json_child(task->state, "gone") != NULL;
+		ms += CHALLENGE_LOOK_MS) {
+		if (ms >= tables_duration_ms(task, "challengeMs", CHALLENGE_MS)) {
+			return AC_TASK_OK;
+		}
+		ac_json_put(task->script, "pauseMs", json_integer(CHALLENGE_LOOK_MS));
+		AC_STEP(task, ROWS,
+			"SELECT 1 FROM troupe_projections WHERE name = {'name} AND state = "
+			"{'read_state}");
+		AC_TASK_TRY(ac_script_run(task));
+		AC_TASK_TRY(
+			ac_script_value(task, 0) == NULL ? ac_bookkeeping_read(task) : AC_TASK_OK);
+	}
+	/* The end of a rebuild removes the note too. */
+	if (!json_equal(live, ac_json_child(task->state, "live"))) {
+		return AC_END(task, FAILED,
+			"a rebuild of {name} is ending; try again if it is still needed");
+	}
+	return AC_END(task, FAILED,
+		"a worker of another cluster writes the tables of {name}; stop it first, or give "
+		"the workers of this cluster another database");
+}
+
 /* ---- the task "look" ---- */
 
 static void tables_note(struct ac_task *task, const char *text)
@@ -182,10 +217,27 @@ static void tables_plan_waiting(struct ac_task *task)
 	tables_add_plan(task, false, problem);
 }
 
+/* A program's request for a rebuild names no cluster, so a worker of the tables' owner goes first.
+ * A request that such a worker has left is dropped, or each look would repeat the challenge. */
+static enum ac_task_end tables_defer_to_owner(struct ac_task *task)
+{
+	const enum ac_task_end end = tables_challenge(task);
+	if (end != AC_TASK_FAILED) {
+		return end;
+	}
+	ac_task_log(task, "warning",
+		AC_TEXT(task, "projection {name} ignores a request for a rebuild: {1}", task->why));
+	task->asked = NULL;
+	return tables_store(task, "gone", json_null());
+}
+
 static enum ac_task_end tables_look(struct ac_task *task)
 {
 	json_t *given = ac_json_child(task->request, "memory");
 	json_t *memory = ac_task_keep(task, given != NULL ? json_copy(given) : json_object());
+	if (ac_generations_is_foreign(task) && ac_generations_is_asked(task, given == NULL)) {
+		AC_TASK_TRY(tables_defer_to_owner(task));
+	}
 	AC_TASK_TRY(ac_generations_prepare(task, given == NULL));
 	AC_TASK_TRY(tables_tend_live(task, memory));
 	AC_TASK_TRY(tables_tend_rebuild(task, memory));
@@ -247,41 +299,6 @@ static enum ac_task_end tables_explain(struct ac_task *task)
 }
 
 /* ---- the tasks of operators ---- */
-
-/* Fails if a worker of another cluster writes the tables. Such a worker removes this note at once.
- * Other workers of this cluster put it back, so one look at the end could miss its removal. */
-static enum ac_task_end tables_challenge(struct ac_task *task)
-{
-	const char *why = ac_generations_is_foreign(task)
-				  ? tables_foreign(task)
-				  : ac_json_text(tables_session(task, "live"), "gone");
-	const json_t *live = ac_json_child(task->state, "live");
-	if (why[0] == '\0') {
-		return AC_TASK_OK;
-	}
-	AC_TASK_TRY(tables_note_gone(task, why));
-	for (json_int_t ms = 0; ac_json_child(task->state, "gone") != NULL;
-		ms += CHALLENGE_LOOK_MS) {
-		if (ms >= tables_duration_ms(task, "challengeMs", CHALLENGE_MS)) {
-			return AC_TASK_OK;
-		}
-		ac_json_put(task->script, "pauseMs", json_integer(CHALLENGE_LOOK_MS));
-		AC_STEP(task, ROWS,
-			"SELECT 1 FROM troupe_projections WHERE name = {'name} AND state = "
-			"{'read_state}");
-		AC_TASK_TRY(ac_script_run(task));
-		AC_TASK_TRY(
-			ac_script_value(task, 0) == NULL ? ac_bookkeeping_read(task) : AC_TASK_OK);
-	}
-	/* The end of a rebuild removes the note too. */
-	if (!json_equal(live, ac_json_child(task->state, "live"))) {
-		return AC_END(task, FAILED,
-			"a rebuild of {name} is ending; try again if it is still needed");
-	}
-	return AC_END(task, FAILED,
-		"a worker of another cluster writes the tables of {name}; stop it first, or give "
-		"the workers of this cluster another database");
-}
 
 static enum ac_task_end tables_take_over(struct ac_task *task)
 {

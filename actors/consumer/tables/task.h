@@ -179,6 +179,8 @@ bool ac_generations_is_obsolete(struct ac_task *task, const char *place);
 /* Sets {place} to the shadow of the rebuild. */
 enum ac_task_end ac_generations_select_shadow(struct ac_task *task);
 void ac_generations_add_reset(struct ac_task *task);
+/* Returns true if this program is to act on a request for a rebuild. */
+bool ac_generations_is_asked(const struct ac_task *task, bool is_first);
 /* Makes the tables, and starts the rebuild that this program needs. */
 enum ac_task_end ac_generations_prepare(struct ac_task *task, bool is_first);
 enum ac_task_end ac_generations_check_rebuild(struct ac_task *task);
