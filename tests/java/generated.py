@@ -32,6 +32,11 @@ class Generated(Aggregates):
         for words in ("--out x", "--package a", "--package a/b --out x", "--package a. --out x"):
             self.assertIn("needs a package", self.generate(2, words))
 
+    def test_a_keyword_is_no_package(self):
+        for package, word in ("com.new.shop", "new"), ("int", "int"), ("a.while", "while"), ("a._", "_"):
+            self.assertIn(f'"{word}" is a keyword', self.generate(2, f"--package {package} --out x"))
+        self.generate(0, "--package com.news.in.wait --out x")
+
 
 if __name__ == "__main__":
     unittest.main()

@@ -220,6 +220,12 @@ enum tr_exit tr_generate(const struct tr_options *options)
 		return TR_FAIL(TR_USAGE, "java needs a package and a source directory, as in "
 					 "--package com.example.shop --out src/main/java");
 	}
+	const char *keyword = all.java ? tr_java_find_keyword(package) : NULL;
+	if (keyword != NULL) {
+		return TR_FAIL(TR_USAGE,
+			"--package %s: \"%.*s\" is a keyword of Java; choose another name", package,
+			(int)strcspn(keyword, "."), keyword);
+	}
 	if (!all.java && package != NULL) {
 		return TR_FAIL(TR_USAGE, "--package is for java");
 	}

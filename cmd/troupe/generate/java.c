@@ -15,15 +15,16 @@
 #define JSON_NODE "com.fasterxml.jackson.databind.JsonNode"
 #define PIECE_MAX 80u /* the characters in one string constant of the declaration */
 
+#define KEYWORDS                                                                                 \
+	" abstract assert boolean break byte case catch char class const continue default do "   \
+	"double else enum extends false final finally float for goto if implements import "      \
+	"instanceof int interface long native new null package private protected public return " \
+	"short static strictfp super switch synchronized this throw throws transient true try "  \
+	"void volatile while "
+
 /* Keywords, the methods of Object, and the packages that a variable would hide. */
-static const char reserved[] =
-	" abstract assert boolean break byte case catch char class const continue default do "
-	"double "
-	"else enum extends false final finally float for goto if implements import instanceof int "
-	"interface long native new null package private protected public return short static "
-	"strictfp super switch synchronized this throw throws transient true try void volatile "
-	"while yield clone equals finalize getClass hashCode notify notifyAll toString wait evolve "
-	"com io java ";
+static const char reserved[] = KEYWORDS "yield clone equals finalize getClass hashCode notify "
+					"notifyAll toString wait evolve com io java ";
 
 struct java {
 	struct tr_module *module;
@@ -442,4 +443,18 @@ const char *tr_java_class(struct tr_module *module, const char *package)
 	json_decref(methods);
 	json_decref(java.nested);
 	return name;
+}
+
+const char *tr_java_find_keyword(const char *package)
+{
+	for (const char *at = package; *at != '\0'; at += strspn(at, ".")) {
+		const int length = (int)strcspn(at, ".");
+		char word[24];
+		(void)snprintf(word, sizeof(word), " %.*s ", length < 20 ? length : 20, at);
+		if (strstr(KEYWORDS "_ ", word) != NULL) {
+			return at;
+		}
+		at += length;
+	}
+	return NULL;
 }

@@ -64,5 +64,7 @@ void tr_python_head(struct pr_buffer *out);
 void tr_python_type(struct tr_module *module);
 /* Writes a whole source file. Returns the name of its class, which is valid until tr_module_end. */
 const char *tr_java_class(struct tr_module *module, const char *package);
+/* Returns the start of the first part of a package's name that is a keyword, or NULL. */
+const char *tr_java_find_keyword(const char *package);
 
 #endif
