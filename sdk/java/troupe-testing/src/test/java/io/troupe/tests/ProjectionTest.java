@@ -24,6 +24,7 @@ import io.troupe.testing.TestNode;
 import io.troupe.testing.TroupeExtension;
 import io.troupe.tests.Purse.Added;
 import io.troupe.tests.Purse.Noted;
+import java.io.IOException;
 import java.nio.file.Path;
 import java.sql.Connection;
 import java.sql.DriverManager;
@@ -216,7 +217,27 @@ class ProjectionTest {
             free.release();
             reader.await(add("a", 2), PATIENCE);
             assertEquals("[[1], [2]]", rows());
+            Support.until("the swap has cleared the error", () -> !troupe(
+                    bed.node().url(), "projection", "status", "sums").contains("second connection"));
         }
+    }
+
+    record Dao(PGSimpleDataSource pool) {}
+
+    @Projection(value = "strays", setup = SETUP)
+    @Follows(Purse.class)
+    static class Strays extends Sums {
+        Dao dao;
+    }
+
+    @Test
+    void warnsOfAProjectionWithItsOwnPool() throws IOException {
+        new JdbcProjection(new Sums(), "jdbc:sqlite::memory:");
+        new JdbcProjection(new Strays(), new PGSimpleDataSource(), (db, method) -> method.run());
+        new JdbcProjection(new Strays(), "jdbc:sqlite::memory:");
+        List<String> warnings = Support.logged("outside the projection's transaction");
+        assertEquals(1, warnings.size(), warnings::toString);
+        contains("Strays.dao.pool", warnings.get(0));
     }
 
     @Projection(value = "sums", tables = "others")

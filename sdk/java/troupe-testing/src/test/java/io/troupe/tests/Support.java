@@ -10,6 +10,8 @@ import io.troupe.TroupeException;
 import io.troupe.internal.Threads;
 import java.io.IOException;
 import java.io.UncheckedIOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
 import java.time.Duration;
 import java.util.List;
 import java.util.function.BooleanSupplier;
@@ -49,5 +51,12 @@ final class Support {
         TroupeException error = assertThrows(TroupeException.class, action);
         assertEquals(code, error.code(), error.getMessage());
         return error;
+    }
+
+    /** Returns the lines that the tests have logged so far with a text. */
+    static List<String> logged(String part) throws IOException {
+        return new String(Files.readAllBytes(Path.of("target/test.log")), UTF_8).lines()
+                .filter(line -> line.contains(part))
+                .toList();
     }
 }

@@ -4,6 +4,7 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 
 import io.troupe.Projection;
 import io.troupe.Sql;
+import io.troupe.internal.Reflection;
 import io.troupe.internal.model.ConsumerModel;
 import java.lang.reflect.Method;
 import java.security.GeneralSecurityException;
@@ -20,6 +21,8 @@ import java.util.concurrent.Callable;
 import java.util.function.BiConsumer;
 import java.util.regex.Pattern;
 import java.util.stream.Stream;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
 
 /** A projection's methods and options, and the way to its database. */
 public record ProjectionModel(
@@ -28,12 +31,21 @@ public record ProjectionModel(
         String source,
         Callable<Connection> connect,
         BiConsumer<Sql, Runnable> around) {
+    private static final Logger LOG = LoggerFactory.getLogger(ProjectionModel.class);
     private static final Pattern CREATED = Pattern.compile(
             "(?i)\\bCREATE\\s+(?:\\w+\\s+)?TABLE\\s+(?:IF\\s+NOT\\s+EXISTS\\s+)?(?:\\S+?\\.)?[\"`\\[]?(\\w+)");
     private static final Pattern DROP = Pattern.compile(
             "(?i)\\bDROP\\s+(TABLE|VIEW|INDEX|TRIGGER|TYPE|SEQUENCE|FUNCTION)\\s+(?!\\s|IF\\b|CONCURRENTLY\\b)");
+    private static final Pattern GATEWAY = Pattern.compile(
+            "(javax?\\.sql|jakarta\\.persistence|org\\.(jooq|jdbi|springframework\\.jdbc))\\.(.*\\.)?"
+                    + "(DataSource|Connection|EntityManager(Factory)?|DSLContext|Jdbi|\\w*Jdbc(Operations|Client))");
 
+    /** Makes the model of a projection that no framework lends its connection to. */
     public static ProjectionModel of(Object target, Callable<Connection> connect) {
+        gateways(target.getClass(), 2).findFirst().ifPresent(path -> LOG.warn(
+                "{}.{} reaches a database outside the projection's transaction, so a write through it is repeated"
+                        + " on each retry; write through the Sql parameter or its connection()",
+                ConsumerModel.classOf(target).getSimpleName(), path));
         return of(target, connect, (db, method) -> method.run());
     }
 
@@ -45,6 +57,27 @@ public record ProjectionModel(
                 ConsumerModel.classOf(target).getSimpleName(),
                 connect,
                 around);
+    }
+
+    /** Returns the paths of the fields, to a depth, whose declared types give access to a database. */
+    private static Stream<String> gateways(Class<?> type, int depth) {
+        if (type == null || depth == 0 || Reflection.isPlatform(type)) {
+            return Stream.empty();
+        }
+        try {
+            Stream<String> own = Stream.of(type.getDeclaredFields()).filter(field -> !field.isSynthetic())
+                    .flatMap(field -> isGateway(field.getType())
+                            ? Stream.of(field.getName())
+                            : gateways(field.getType(), depth - 1).map(path -> field.getName() + "." + path));
+            return Stream.concat(own, gateways(type.getSuperclass(), depth));
+        } catch (LinkageError lacksOptionalDependency) {
+            return Stream.empty();
+        }
+    }
+
+    private static boolean isGateway(Class<?> type) {
+        return type != null && (GATEWAY.matcher(type.getName()).matches() || isGateway(type.getSuperclass())
+                || Stream.of(type.getInterfaces()).anyMatch(ProjectionModel::isGateway));
     }
 
     void apply(Method handler, Object event, Sql db) {
