@@ -297,6 +297,11 @@ uint32_t ac_claims_record(struct ac_consumer *consumer, const Troupe__Consumers_
 		(join->problem[0] == '\0' || join->outdated)) {
 		entry->rebuilding = false;
 		consumer->dirty = true;
+		/* The rebuild has overcome its last error, unless the feed still stops it. */
+		if (consumer->stream.gone == NULL && !consumer->stream.has_missed) {
+			free(consumer->error);
+			consumer->error = NULL;
+		}
 	}
 	ac_readers_describe(join, &release);
 	bool is_known = false;
