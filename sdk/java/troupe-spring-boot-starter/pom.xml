@@ -26,6 +26,18 @@
       <version>6.2.12</version>
     </dependency>
     <dependency>
+      <groupId>org.springframework.boot</groupId>
+      <artifactId>spring-boot-actuator-autoconfigure</artifactId>
+      <version>3.5.7</version>
+      <optional>true</optional>
+    </dependency>
+    <dependency>
+      <groupId>org.hibernate.orm</groupId>
+      <artifactId>hibernate-core</artifactId>
+      <version>6.6.33.Final</version>
+      <optional>true</optional>
+    </dependency>
+    <dependency>
       <groupId>io.troupe</groupId>
       <artifactId>troupe-testing</artifactId>
       <version>${project.version}</version>

@@ -23,6 +23,7 @@ import java.util.ArrayList;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Objects;
+import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
@@ -245,7 +246,23 @@ public final class Worker implements AutoCloseable {
 
     /** Tells whether the worker has a session, and each consumer has heard from the cluster within 5 seconds. */
     public boolean isReady() {
-        return !isClosing && sessions.isServing() && followers.stream().allMatch(Follower::isConnected);
+        return whyNotReady().isEmpty();
+    }
+
+    /** Returns the reason for which {@link #isReady} is false. */
+    public Optional<String> whyNotReady() {
+        if (isClosing) {
+            return Optional.of(ended.handle((stopped, error) -> error == null
+                    ? "the worker has stopped"
+                    : "the worker has ended: " + Failures.describe(error)).getNow("the worker is stopping"));
+        }
+        if (!sessions.isServing()) {
+            return Optional.of("the worker has no session with a node");
+        }
+        return followers.stream()
+                .filter(one -> !one.isConnected())
+                .findFirst()
+                .map(one -> one.name() + " has not heard from the cluster for 5 s");
     }
 
     /**

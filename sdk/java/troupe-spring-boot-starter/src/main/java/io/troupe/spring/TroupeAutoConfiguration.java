@@ -1,11 +1,16 @@
 package io.troupe.spring;
 
 import io.troupe.Client;
+import org.springframework.boot.actuate.autoconfigure.health.ConditionalOnEnabledHealthIndicator;
+import org.springframework.boot.actuate.health.Health;
+import org.springframework.boot.actuate.health.HealthIndicator;
 import org.springframework.boot.autoconfigure.AutoConfiguration;
+import org.springframework.boot.autoconfigure.condition.ConditionalOnClass;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnMissingBean;
 import org.springframework.boot.context.properties.EnableConfigurationProperties;
 import org.springframework.context.ConfigurableApplicationContext;
 import org.springframework.context.annotation.Bean;
+import org.springframework.context.annotation.Configuration;
 
 /** Provides a {@link Client} and {@link Projections}, and runs a worker for the application's parts. */
 @AutoConfiguration
@@ -31,5 +36,19 @@ public class TroupeAutoConfiguration {
     WorkerLifecycle troupeWorker(
             ConfigurableApplicationContext context, TroupeProperties properties, Projections projections) {
         return new WorkerLifecycle(context, properties, projections);
+    }
+
+    @Configuration(proxyBeanMethods = false)
+    @ConditionalOnClass(ConditionalOnEnabledHealthIndicator.class)
+    static class Actuator {
+        @Bean
+        @ConditionalOnEnabledHealthIndicator("troupe")
+        @ConditionalOnMissingBean(name = "troupeHealthIndicator")
+        HealthIndicator troupeHealthIndicator(WorkerLifecycle lifecycle) {
+            return () -> lifecycle.whyNotServing()
+                    .map(why -> (lifecycle.isClientOnly() ? Health.up() : Health.down()).withDetail("worker", why))
+                    .orElse(Health.up().withDetail("worker", "serving"))
+                    .build();
+        }
     }
 }

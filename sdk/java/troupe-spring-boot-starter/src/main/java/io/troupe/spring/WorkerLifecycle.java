@@ -16,6 +16,7 @@ import java.lang.annotation.Annotation;
 import java.lang.reflect.Method;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.Optional;
 import java.util.stream.Stream;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
@@ -37,6 +38,7 @@ final class WorkerLifecycle implements SmartLifecycle {
     private final TroupeProperties properties;
     private final Projections projections;
     private volatile Worker worker;
+    private volatile boolean isClientOnly;
 
     WorkerLifecycle(ConfigurableApplicationContext context, TroupeProperties properties, Projections projections) {
         this.context = context;
@@ -75,6 +77,9 @@ final class WorkerLifecycle implements SmartLifecycle {
             refuseAsync(ClassUtils.getUserClass(bean));
             boolean isProjection = ConsumerModel.classOf(bean).isAnnotationPresent(Projection.class);
             parts.add(isProjection ? projections.bind(bean) : bean);
+            if (isProjection && ClassUtils.isPresent("org.hibernate.SessionFactory", getClass().getClassLoader())) {
+                CachedIds.warn(context, ConsumerModel.options(bean, Projection.class));
+            }
         }
         projections.checkPool(parts.stream().filter(JdbcProjection.class::isInstance).count());
         Stream.of(Unique.class, Mapper.class, JdbcProjection.class)
@@ -88,7 +93,8 @@ final class WorkerLifecycle implements SmartLifecycle {
     @Override
     public void start() {
         List<Object> parts = properties.worker().enabled() ? parts() : List.of();
-        if (parts.isEmpty()) {
+        isClientOnly = parts.isEmpty();
+        if (isClientOnly) {
             LOG.info("no worker runs in this application");
             return;
         }
@@ -123,6 +129,16 @@ final class WorkerLifecycle implements SmartLifecycle {
     public void stop() {
         worker.close();
         worker = null;
+    }
+
+    Optional<String> whyNotServing() {
+        Worker running = worker;
+        return running == null ? Optional.of("no worker runs in this application") : running.whyNotReady();
+    }
+
+    /** Tells whether the application has started without a worker, because it has no parts or has turned it off. */
+    boolean isClientOnly() {
+        return isClientOnly;
     }
 
     @Override
