@@ -8,6 +8,7 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import io.troupe.internal.Reflection;
 import io.troupe.internal.model.CodeDigest;
 import io.troupe.processor.TroupeProcessor;
+import io.troupe.testing.AggregateFixture;
 import java.io.IOException;
 import java.io.StringWriter;
 import java.net.URL;
@@ -78,6 +79,15 @@ class ProcessorTest {
             Reflection.methods(tests, Test.class)
                     .forEach(test -> Reflection.invoke(
                             test, Reflection.constructor(tests).apply(null)));
+        }
+    }
+
+    @Test
+    void refusesAMethodThatKotlinHasRenamedForBeingInternal() throws Exception {
+        assertEquals("", compile(
+                "import io.troupe.*; @Aggregate(\"app\") class App { @Query int size$main() { return 0; } }"));
+        try (var loader = new URLClassLoader(new URL[] {directory.toUri().toURL()})) {
+            Support.fails("cannot be internal", () -> AggregateFixture.given(loader.loadClass("App")));
         }
     }
 
