@@ -3,6 +3,7 @@ package io.troupe;
 import java.time.Instant;
 import java.util.Map;
 import java.util.Random;
+import java.util.UUID;
 
 /** Tells a command, query or evolve method about its entity. It is valid only during that call. */
 public interface Context {
@@ -21,4 +22,9 @@ public interface Context {
 
     /** Returns numbers that are the same on each run of this command, and not secret. Only a command may ask. */
     Random random();
+
+    /** Returns a version 4 UUID from {@link #random}, so a retry of the command gets the same one. */
+    default UUID uuid() {
+        return new UUID(random().nextLong() & ~0xf000L | 0x4000L, random().nextLong() >>> 2 | Long.MIN_VALUE);
+    }
 }

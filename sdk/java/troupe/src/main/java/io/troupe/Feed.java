@@ -40,6 +40,12 @@ public final class Feed {
         return this;
     }
 
+    /** Selects the events of one entity, in a feed of one aggregate. */
+    public Feed id(String id) {
+        filter.text(7, Arguments.matching("an entity's id", id, "(?s).+"));
+        return this;
+    }
+
     /** Selects one part, from 0, of a feed that several readers share. */
     public Feed part(int part, int parts) {
         Arguments.check(part >= 0 && part < parts, "expected a part from 0 to %d, found %d", parts - 1, part);

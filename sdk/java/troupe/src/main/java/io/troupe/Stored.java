@@ -58,6 +58,11 @@ public final class Stored<E> {
         return Instant.ofEpochMilli(fields.number(9));
     }
 
+    /** Returns the id of the command that stored the event, which need not be text. */
+    public byte[] commandId() {
+        return fields.bytes(10);
+    }
+
     /** Returns the event's tags. */
     public List<String> tags() {
         return fields.texts(11);
@@ -86,6 +91,11 @@ public final class Stored<E> {
     /** Returns the id that the events of one transaction share, or an empty text. */
     public String together() {
         return fields.text(17);
+    }
+
+    /** Returns the number of events in that transaction, or 0. */
+    public int togetherEvents() {
+        return fields.integer(18);
     }
 
     /** Returns a text that identifies the event in its cluster. Within a shard, later ids are greater. */

@@ -186,6 +186,18 @@ public final class AggregateFixture<A> {
         return Reflection.cast(query.replyCodec().decode(verdict.reply(), false));
     }
 
+    /** Returns the pending timers by name, each with its time. */
+    public List<Timer> timers() {
+        checkNoHiddenRefusal();
+        return List.copyOf(timers.values());
+    }
+
+    /** Returns the pending effects, oldest first. */
+    public List<Effect> effects() {
+        checkNoHiddenRefusal();
+        return List.copyOf(effects);
+    }
+
     /** Returns a copy of the state. */
     public A state() {
         checkNoHiddenRefusal();

@@ -18,6 +18,7 @@ final class EventLog {
     private final ConsumerModel consumer;
     private final Map<String, Long> seqs = new HashMap<>();
     private long offset;
+    String metadata = "";
 
     EventLog(ConsumerModel consumer) {
         this.consumer = consumer;
@@ -37,7 +38,7 @@ final class EventLog {
     Buffer append(String type, String id, String name, Object data) {
         Buffer stored = new Buffer().text(1, type).text(2, id).number(3, seqs.merge(type + "|" + id, 1L, Long::sum));
         stored.number(5, ++offset).text(6, name).bytes(8, Json.bytes(data));
-        return stored.number(9, AggregateFixture.START.toEpochMilli());
+        return stored.text(16, metadata).number(9, AggregateFixture.START.toEpochMilli());
     }
 
     /**

@@ -1,11 +1,13 @@
 package io.troupe.testing;
 
 import io.troupe.Sql;
+import io.troupe.internal.Arguments;
 import io.troupe.internal.model.ConsumerModel;
 import io.troupe.internal.projections.Database;
 import io.troupe.internal.projections.ProjectionModel;
 import io.troupe.internal.wire.Message;
 import java.sql.DriverManager;
+import java.util.Map;
 import java.util.stream.Stream;
 
 /** Tests a projection without a node, on an empty database such as "jdbc:sqlite::memory:". */
@@ -21,6 +23,12 @@ public final class ProjectionFixture implements AutoCloseable {
         log = new EventLog(model);
         db = new Database(found.connect());
         Stream.of(found.options().setup()).forEach(db::define);
+    }
+
+    /** Sets the metadata of the following events. */
+    public ProjectionFixture withMetadata(Map<String, String> entries) {
+        log.metadata = Arguments.metadata(entries);
+        return this;
     }
 
     /** Applies events of an entity, which may include {@link Deleted} and {@link Changed}. */

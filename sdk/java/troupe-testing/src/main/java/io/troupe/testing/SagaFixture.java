@@ -2,6 +2,7 @@ package io.troupe.testing;
 
 import io.troupe.Part;
 import io.troupe.Step;
+import io.troupe.internal.Arguments;
 import io.troupe.internal.json.Json;
 import io.troupe.internal.runs.ProcessModel;
 import io.troupe.internal.wire.Buffer;
@@ -59,6 +60,13 @@ public final class SagaFixture {
     public SagaFixture event(Duration after, String type, String id, String name, Object data) {
         checkUnstarted();
         signals.add(new Signal(after.toMillis(), () -> log.append(type, id, name, data)));
+        return this;
+    }
+
+    /** Sets the metadata of the events. */
+    public SagaFixture withMetadata(Map<String, String> entries) {
+        checkUnstarted();
+        log.metadata = Arguments.metadata(entries);
         return this;
     }
 

@@ -1,11 +1,13 @@
 package io.troupe.testing;
 
+import io.troupe.internal.Arguments;
 import io.troupe.internal.Reflection;
 import io.troupe.internal.consumers.Batches;
 import io.troupe.internal.json.Json;
 import io.troupe.internal.wire.Message;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.Map;
 import java.util.function.Supplier;
 import java.util.stream.Stream;
 
@@ -21,6 +23,12 @@ public final class SubscriptionFixture {
     public SubscriptionFixture(Object subscription) {
         batches = new Batches(subscription);
         log = new EventLog(batches.model());
+    }
+
+    /** Sets the metadata of the following events. */
+    public SubscriptionFixture withMetadata(Map<String, String> entries) {
+        log.metadata = Arguments.metadata(entries);
+        return this;
     }
 
     /** Adds events of an entity, which may include {@link Deleted} and {@link Changed}. */

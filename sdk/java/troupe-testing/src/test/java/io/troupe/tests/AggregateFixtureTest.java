@@ -125,6 +125,22 @@ class AggregateFixtureTest {
     }
 
     @Test
+    void showsWhatIsPending() {
+        var kit = given(Purse.class)
+                .when(PurseCommands.remind(Duration.ofDays(2)))
+                .when(PurseCommands.mail("https://example.com"));
+        assertEquals("2030-01-03T00:00:00Z", kit.timers().get(0).time().toString());
+        assertEquals(1, kit.effects().size());
+    }
+
+    @Test
+    void drawsVersionFourUuids() {
+        var kit = given(Purse.class).when(PurseCommands.draw()).when(PurseCommands.draw());
+        assertEquals(2, kit.state().notes.stream()
+                .filter(id -> id.matches(".{14}4.{4}[89ab].{16}")).distinct().count());
+    }
+
+    @Test
     void findsSlipsInCommandsAndStates() {
         given(Sloppy.class, new Noted("a")).when(SloppyCommands.act("b")).then(new Noted("b"));
         Map.of(

@@ -3,6 +3,7 @@ package io.troupe.tests;
 import static io.troupe.tests.Support.fails;
 import static io.troupe.tests.Support.until;
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 
 import io.troupe.Follows;
@@ -20,6 +21,7 @@ import io.troupe.testing.SagaFixture;
 import io.troupe.testing.TroupeExtension;
 import io.troupe.tests.Purse.Asked;
 import io.troupe.tests.Purse.Noted;
+import java.io.IOException;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
@@ -223,5 +225,36 @@ class BranchAndWaitTest {
         run.cancel();
         assertThrows(RunException.Cancelled.class, run::await);
         assertEquals(List.of("undone"), bed.client().state(Purse.class, "a").notes);
+    }
+
+    private void raceThenWait(String id, boolean readsLoser) {
+        courses.byId.put("a", saga -> {
+            var loser = saga.startBranch(() -> saga.waitFor(Purse.class, id, Noted.class));
+            saga.race(loser, saga.startSleep("deadline", DAY));
+            saga.sleep("rest", DAY.multipliedBy(5));
+            if (readsLoser) {
+                loser.get();
+            }
+            return saga.waitFor(Purse.class, id, Noted.class).id();
+        });
+        new SagaFixture(courses)
+                .event(DAY.multipliedBy(2), Purse.class, id, new Noted("late"))
+                .when(Purse.class, "a", new Asked("go"))
+                .thenWaiting();
+    }
+
+    @Test
+    void warnsWhenAWaitPassesOverAnEventThatARacesLoserTook() throws IOException {
+        raceThenWait("heard", true);
+        raceThenWait("ignored", false);
+        assertEquals(List.of(), Support.logged("purse/heard passes over"));
+        assertFalse(Support.logged("purse/ignored passes over event 1").isEmpty());
+    }
+
+    @Test
+    void theKitGivesEventsTheirMetadata() {
+        courses.byId.put("a", saga -> saga.waitFor(Purse.class, "b", Noted.class).metadata().get("user"));
+        kit.withMetadata(Map.of("user", "ann")).event(DAY, Purse.class, "b", new Noted("x"));
+        play().thenResult("ann");
     }
 }

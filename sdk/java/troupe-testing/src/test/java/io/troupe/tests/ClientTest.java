@@ -28,6 +28,7 @@ import io.troupe.testing.TroupeExtension;
 import io.troupe.tests.Purse.Noted;
 import java.io.IOException;
 import java.net.InetSocketAddress;
+import java.nio.charset.StandardCharsets;
 import java.time.Duration;
 import java.util.List;
 import java.util.Map;
@@ -116,6 +117,17 @@ class ClientTest {
                         .thenApply(first -> client.send(id, PurseCommands.add()))
                         .join()
                         .reply());
+    }
+
+    @Test
+    void aFeedOfOneEntityTellsItsCommand() {
+        client.together(
+                List.of(PurseCommands.add(1).to(id), PurseCommands.add(1).to(id + "-payee")),
+                new SendOptions().commandId("pay-7"));
+        client.send(id, PurseCommands.add(1), new SendOptions().commandId("pay-8"));
+        var events = client.feed(Purse.class).id(id).stream().toList();
+        assertEquals(List.of(2, 0), events.stream().map(one -> one.togetherEvents()).toList());
+        assertEquals("pay-8", new String(events.get(1).commandId(), StandardCharsets.UTF_8));
     }
 
     @Test

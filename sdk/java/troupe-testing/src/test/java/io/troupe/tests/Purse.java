@@ -65,6 +65,11 @@ class Purse {
     }
 
     @Command
+    Noted draw(Context context) {
+        return new Noted(context.uuid().toString());
+    }
+
+    @Command
     Timer remind(Duration delay) {
         return Timer.after("reminder", delay, PurseCommands.note("due"));
     }

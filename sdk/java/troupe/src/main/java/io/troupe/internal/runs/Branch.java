@@ -13,6 +13,7 @@ final class Branch {
     BooleanSupplier canGoOn;
     Object result;
     RuntimeException failure;
+    boolean isRead;
     boolean isCancelled;
     boolean hasHeardCancel;
 
@@ -20,6 +21,7 @@ final class Branch {
     boolean compensates;
 
     Object get() {
+        isRead = true;
         if (failure != null) {
             throw failure;
         }

@@ -99,6 +99,7 @@ public final class Execution implements Runnable {
     private int seen;
     private boolean isCancelled;
     private boolean isDropped;
+    private boolean hasWarnedOfLoser;
     private volatile Throwable defect;
     private volatile boolean isBusy = true;
 
@@ -477,7 +478,20 @@ public final class Execution implements Runnable {
     /** Returns the sequence number of the last event that the method has got from such a wait, or null. */
     public Long lastTaken(String subject) {
         Operation<?> wait = lastWaits.get(subject);
-        return wait == null ? null : EventDecoder.header(wait.outcome.event()).seq();
+        if (wait == null) {
+            return null;
+        }
+        long seq = EventDecoder.header(wait.outcome.event()).seq();
+        for (Operation<?> handle : branches) {
+            Branch taker = handle.branch;
+            if (taker == wait.owner && handle.hasRaced && taker.result != null && !taker.isRead && !hasWarnedOfLoser) {
+                hasWarnedOfLoser = true;
+                LOG.warn("{}: {} passes over event {}, which went to the {} after that had lost a race; cancel the"
+                        + " loser at once, race it again, or race the waits themselves",
+                        process.consumer().name(), subject, seq, handle);
+            }
+        }
+        return seq;
     }
 
     public Operation<?> operation(int index) {
