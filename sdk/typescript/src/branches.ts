@@ -176,7 +176,7 @@ export function rejectIn(scope: Scope, promise: Awaitable<unknown>, reject: (err
   if (typeof error === "object" && error !== null) thrown.set(error, scope);
   const { isAwaited, isHeard } = promise;
   promise.catch(() => undefined);
-  Object.assign(promise, { isAwaited, isHeard });
+  void Object.assign(promise, { isAwaited, isHeard });
   reject(error);
 }
 
