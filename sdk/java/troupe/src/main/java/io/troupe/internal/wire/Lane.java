@@ -16,16 +16,18 @@ import java.util.concurrent.CompletableFuture;
  * The calls that share a connection to one node. One thread connects and writes, and another reads.
  *
  * <p>A response waits for all calls of its message, so only calls of one type share a message. Each type has
- * two messages in flight, not counting slow ones, and the calls that queue up meanwhile form the next.
+ * four messages in flight, not counting slow ones, and the calls that queue up meanwhile form the next. The
+ * callbacks of a response often make new calls, so the writer waits up to a millisecond for them. Otherwise the first
+ * of these calls would take a whole message.
  */
 final class Lane {
-    private static final int CALLS_MAX = 128;
+    private static final int CALLS_MAX = 64;
     private static final int MESSAGE_BYTES = 512 << 10;
     private static final int FLIGHTS_MAX = 250;
     /** Long polls leave the other flights to calls that are answered at once. */
     private static final int POLLS_MAX = 200;
 
-    private static final int PROMPT_FLIGHTS = 2;
+    private static final int PROMPT_FLIGHTS = 4;
 
     final Address node;
     private final Cluster cluster;
@@ -37,6 +39,7 @@ final class Lane {
     private int quietTicks;
     private long heardMs;
     private boolean isClosed;
+    private boolean awaitsCallbacks;
 
     private static final class Group {
         final Deque<Call> queue = new ArrayDeque<>();
@@ -132,6 +135,10 @@ final class Lane {
             while (!isClosed && readyGroup() == null) {
                 wait();
             }
+            if (!isClosed && awaitsCallbacks && readyGroup().queue.size() < CALLS_MAX) {
+                wait(1);
+                awaitsCallbacks = false;
+            }
         } catch (InterruptedException e) {
             isClosed = true;
         }
@@ -191,6 +198,9 @@ final class Lane {
                 for (int i = 0; i < calls.size(); i++) {
                     cluster.answered(calls.get(i), this, new Answer(answers.get(answers.size() == 1 ? 0 : i)));
                 }
+                if (calls.size() > 1) {
+                    Threads.CALLBACKS.execute(this::callbacksRan);
+                }
             }
         } catch (IOException | RuntimeException e) {
             broke(used, e);
@@ -208,10 +218,18 @@ final class Lane {
         }
         flights.remove(flight.id);
         flight.release();
+        awaitsCallbacks |= flight.calls.size() > 1;
         if (readyGroup() != null) {
             notifyAll();
         }
         return flight.calls;
+    }
+
+    private synchronized void callbacksRan() {
+        awaitsCallbacks = false;
+        if (readyGroup() != null) {
+            notifyAll();
+        }
     }
 
     /**
