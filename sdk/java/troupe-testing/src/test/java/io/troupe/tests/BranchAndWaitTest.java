@@ -227,6 +227,66 @@ class BranchAndWaitTest {
         assertEquals(List.of("undone"), bed.client().state(Purse.class, "a").notes);
     }
 
+    @Test
+    void anOperationThatStartsWhileTheCancellationIsInFlightIsCancelledToo() {
+        CompletableFuture<Void> entered = new CompletableFuture<>();
+        CompletableFuture<Void> cancelled = new CompletableFuture<>();
+        RunHandle run = start("a", saga -> {
+            saga.startBranch(() -> listen(saga));
+            saga.send("a", PurseCommands.note("booked"));
+            entered.complete(null);
+            cancelled.join();
+            return saga.waitFor(Purse.class, "never", Noted.class).id();
+        });
+        entered.join();
+        run.cancel();
+        cancelled.complete(null);
+        assertThrows(RunException.Cancelled.class, run::await);
+        assertEquals(List.of("booked", "undone"), bed.client().state(Purse.class, "a").notes);
+    }
+
+    @Test
+    void theRunsCancellationSparesTheStepsOfABranchThatIsCompensating() {
+        CompletableFuture<Void> entered = new CompletableFuture<>();
+        CompletableFuture<Void> heard = new CompletableFuture<>();
+        RunHandle run = start("a", saga -> {
+            saga.startBranch(() -> {
+                try {
+                    return saga.waitFor(Purse.class, "silent", Noted.class);
+                } finally {
+                    saga.startBranch(() -> saga.step("undo", String.class, step -> {
+                        entered.complete(null);
+                        return "" + heard.get();
+                    })).get();
+                    saga.send("a", PurseCommands.note("undone"));
+                }
+            }).cancel();
+            try {
+                return saga.waitFor(Purse.class, "never", Noted.class).id();
+            } finally {
+                heard.complete(null);
+            }
+        });
+        entered.join();
+        run.cancel();
+        assertThrows(RunException.Cancelled.class, run::await);
+        assertEquals(List.of("undone"), bed.client().state(Purse.class, "a").notes);
+    }
+
+    @Test
+    void aCompensationThatFailsAfterTheRunsCancellationIsLogged() throws IOException {
+        courses.byId.put("a", saga -> saga.race(saga.startSleep("year", DAY.multipliedBy(365)), saga.startBranch(() -> {
+            try {
+                return listen(saga);
+            } catch (RunException.Cancelled e) {
+                throw new Refused("the refund is too late");
+            }
+        })).toString());
+        kit.cancelled(DAY);
+        play().thenFailed("cancelled");
+        assertFalse(Support.logged("the refund is too late").isEmpty());
+    }
+
     private void raceThenWait(String id, boolean readsLoser) {
         courses.byId.put("a", saga -> {
             var loser = saga.startBranch(() -> saga.waitFor(Purse.class, id, Noted.class));

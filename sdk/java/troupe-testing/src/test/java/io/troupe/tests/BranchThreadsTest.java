@@ -6,6 +6,8 @@ import io.troupe.testing.SagaFixture;
 import java.util.List;
 import java.util.Map;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.condition.EnabledForJreRange;
+import org.junit.jupiter.api.condition.JRE;
 import org.junit.jupiter.api.parallel.Isolated;
 
 @Isolated("suspends a thread that all workers share")
@@ -18,6 +20,7 @@ class BranchThreadsTest {
 
     /** A suspended starter stands for an endless backlog. From Java 21 on, there is no such thread. */
     @Test
+    @EnabledForJreRange(max = JRE.JAVA_20)
     @SuppressWarnings("removal")
     void aBranchDoesNotQueueBehindNewRuns() {
         runBranch();

@@ -20,6 +20,14 @@ final class Branch {
     /** True if it was started in response to the run's cancellation, which therefore does not apply to it. */
     boolean compensates;
 
+    /** True if the branch that has started this one was undoing its work. */
+    boolean undoesForParent;
+
+    /** Tells whether the branch is reacting to its own cancellation. Cancelling the run then spares its steps. */
+    boolean isUndoing() {
+        return undoesForParent || isCancelled && hasHeardCancel;
+    }
+
     Object get() {
         isRead = true;
         if (failure != null) {

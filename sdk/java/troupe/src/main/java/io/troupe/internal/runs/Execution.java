@@ -206,7 +206,7 @@ public final class Execution implements Runnable {
         checkUsable();
         try {
             Operation<T> operation = make.get();
-            adopt(operation);
+            adopt(operation.flag(Operation.SHIELDED, operation.kind == Operation.Kind.STEP && current.isUndoing()));
             Arguments.check(
                     operation.kind != Operation.Kind.STEP || steps.add(operation.name),
                     "%s is used twice in one run; in a loop, put the item into the name",
@@ -249,6 +249,7 @@ public final class Execution implements Runnable {
                 Operation.Kind.BRANCH, "#" + (branches.size() + 1), outcome -> Reflection.cast(branch.get()));
         handle.branch = branch;
         branch.compensates = isCancelled && !isCancelDue();
+        branch.undoesForParent = current.isUndoing();
         branch.isCancelled = current.isCancelled && isCancelDue();
         handle.isObserved = branch.isCancelled;
         BRANCH_THREADS.execute(() -> runBranch(branch, handle, body));
@@ -267,7 +268,7 @@ public final class Execution implements Runnable {
         } catch (Refused | RunException e) {
             branch.failure = e;
             cancelChildren(e);
-            if (branch.isCancelled && !(e instanceof RunException.Cancelled)) {
+            if ((branch.isCancelled || isCancelled) && !(e instanceof RunException.Cancelled)) {
                 LOG.warn("{}: the cancelled {} ends with {}", process.consumer().name(), handle, e.toString());
             }
         } catch (Throwable e) {
@@ -393,12 +394,16 @@ public final class Execution implements Runnable {
             branch.started.forEach(this::interrupt);
         } else if (branch == null && operation.isPending() && operation.isInterruptible()) {
             operation.isObserved = true;
-            operation.outcome = INTERRUPTED;
-            operation.rank = ++endings;
-            unsent.add(message(Operation.Kind.CANCEL).number(3, operation.index));
+            endAsCancelled(operation);
         } else {
             operation.hasRaced = true;
         }
+    }
+
+    private void endAsCancelled(Operation<?> operation) {
+        operation.outcome = INTERRUPTED;
+        operation.rank = ++endings;
+        unsent.add(message(Operation.Kind.CANCEL).number(3, operation.index));
     }
 
     /** Cancels the branches of a method or branch that has failed, unless a cancellation has reached them too. */
@@ -443,10 +448,14 @@ public final class Execution implements Runnable {
         seen++;
         nowMs = Math.max(nowMs, outcome.fields().number(14));
         Operation<?> operation = operations.get(outcome.fields().integer(3));
-        isCancelled |= outcome.kind() == Outcome.Kind.CANCELLED;
         if (outcome.kind() != Outcome.Kind.ABANDONED && !operation.isGivenUp && operation.outcome != INTERRUPTED) {
             operation.outcome = outcome;
             operation.rank = ++endings;
+        }
+        if (outcome.kind() == Outcome.Kind.CANCELLED && !isCancelled) {
+            isCancelled = true;
+            // The node cancels only once, and misses the operations that have started since then.
+            operations.stream().filter(one -> one.isPending() && one.isInterruptible()).forEach(this::endAsCancelled);
         }
     }
 
