@@ -3,6 +3,7 @@ package io.troupe.tests;
 import static io.troupe.tests.Support.contains;
 import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertNotEquals;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import io.troupe.internal.Reflection;
@@ -11,12 +12,14 @@ import io.troupe.processor.TroupeProcessor;
 import io.troupe.testing.AggregateFixture;
 import java.io.IOException;
 import java.io.StringWriter;
+import java.lang.module.ModuleFinder;
 import java.net.URL;
 import java.net.URLClassLoader;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.Collections;
 import java.util.List;
+import java.util.Map;
 import java.util.regex.Pattern;
 import java.util.stream.Collectors;
 import java.util.stream.Stream;
@@ -89,6 +92,30 @@ class ProcessorTest {
         try (var loader = new URLClassLoader(new URL[] {directory.toUri().toURL()})) {
             Support.fails("cannot be internal", () -> AggregateFixture.given(loader.loadClass("App")));
         }
+    }
+
+    private String digestWithHelperInAnotherModule(int factor) throws Exception {
+        Map<String, String> sources = Map.of(
+                "lib/module-info.java", "module lib { exports far; }",
+                "lib/far/Far.java", "package far; public class Far { public static int f() { return " + factor + "; }}",
+                "app/module-info.java", "module app { requires lib; }",
+                "app/near/App.java", "package near; class App { int f() { return far.Far.f(); } }");
+        for (var source : sources.entrySet()) {
+            Files.createDirectories(directory.resolve(source.getKey()).getParent());
+            Files.writeString(directory.resolve(source.getKey()), source.getValue());
+        }
+        Path classes = directory.resolve("classes" + factor);
+        assertEquals(0, ToolProvider.getSystemJavaCompiler().run(null, null, null, "-proc:none",
+                "--module-source-path", directory.toString(), "-m", "app,lib", "-d", classes.toString()));
+        ModuleLayer boot = ModuleLayer.boot();
+        var modules = boot.configuration().resolve(ModuleFinder.of(classes), ModuleFinder.of(), List.of("app"));
+        return CodeDigest.ofAggregate(
+                boot.defineModulesWithOneLoader(modules, null).findLoader("app").loadClass("near.App"));
+    }
+
+    @Test
+    void aDigestFollowsReferencesIntoOtherModules() throws Exception {
+        assertNotEquals(digestWithHelperInAnotherModule(1), digestWithHelperInAnotherModule(2));
     }
 
     private List<String> digests(String name, int factor) throws Exception {

@@ -79,7 +79,9 @@ public final class CodeDigest {
 
     private static String digest(Class<?> root, String consumer) {
         String first = root.getName().replace('.', '/');
-        URL home = root.getResource("/" + first + ".class");
+        // Class.getResource would search only the class's own module.
+        ClassLoader loader = root.getClassLoader();
+        URL home = loader.getResource(first + ".class");
         Arguments.check(home != null, "cannot read the class file of %s, so its releases cannot be told apart", root);
         String origin =
                 consumer == null ? "" : home.toString().replaceFirst("(/[^/]*){" + first.split("/").length + "}$", "/");
@@ -87,7 +89,7 @@ public final class CodeDigest {
             CodeDigest digest = new CodeDigest();
             digest.seen.add(first);
             for (String name = first; name != null; name = digest.queue.poll()) {
-                URL file = root.getResource("/" + name + ".class");
+                URL file = loader.getResource(name + ".class");
                 if (file != null && file.toString().startsWith(origin)) {
                     try (InputStream in = file.openStream()) {
                         digest.add(new DataInputStream(new ByteArrayInputStream(in.readAllBytes())), consumer);
