@@ -329,8 +329,8 @@ export class Statements {
     return (await this.rows(sql, ...values)).length > 0;
   }
 
-  async script(...texts: (string | undefined)[]): Promise<void> {
-    for (const text of texts) if (text) await this.transaction.script(text);
+  async script(text: string | undefined): Promise<void> {
+    if (text) await this.transaction.script(text);
   }
 
   async savepoint<T>(body: () => Promise<T>): Promise<T> {

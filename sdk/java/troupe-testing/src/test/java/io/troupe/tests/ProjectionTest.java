@@ -4,6 +4,7 @@ import static io.troupe.tests.Support.PATIENCE;
 import static io.troupe.tests.Support.contains;
 import static io.troupe.tests.Support.fails;
 import static io.troupe.tests.Support.troupe;
+import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertTrue;
@@ -31,7 +32,10 @@ import java.sql.DriverManager;
 import java.sql.SQLException;
 import java.time.Duration;
 import java.util.List;
+import java.util.Map;
 import java.util.Random;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.Semaphore;
 import org.junit.jupiter.api.Assumptions;
@@ -58,9 +62,12 @@ class ProjectionTest {
     static class Sums {
         volatile long poison = 13;
         volatile int factor = 1;
+        final Map<Position, Set<String>> commandIds = new ConcurrentHashMap<>();
 
         @On
         void added(Stored<Added> event, Sql db) throws SQLException {
+            commandIds.computeIfAbsent(event.position(), key -> ConcurrentHashMap.newKeySet())
+                    .add(new String(event.commandId(), UTF_8));
             db.update("INSERT INTO sums VALUES (?, ?)", event.id(), event.data().cents() * factor);
             if (event.data().cents() == poison) {
                 db.connection().commit();
@@ -154,6 +161,7 @@ class ProjectionTest {
             sums.poison = 0;
             contains("applied 1,", troupe(bed.node().url(), "projection", "redrive", "sums"));
             assertEquals("[[1], [13]]", rows());
+            assertEquals(1, sums.commandIds.get(sent.get(0)).size(), "a redriven event keeps its command id");
             assertTrue(worker.isReady());
         }
     }

@@ -54,6 +54,8 @@ final class ParkedEvents {
         NUMBERS.forEach((name, field) -> event.number(field, row.path(name).asLong()));
         TEXTS.forEach((name, field) -> event.text(field, row.path(name).asText()));
         ENVELOPE.forEach((name, field) -> event.text(field, envelope.path(name).asText()));
+        event.bytes(10, HexFormat.of().parseHex(envelope.path("commandId").asText()))
+                .number(18, envelope.path("togetherEvents").asLong());
         envelope.path("tags").forEach(tag -> event.text(11, tag.asText()));
         return new Message(event.text(16, envelope.has("metadata") ? Json.text(envelope.get("metadata")) : "")
                 .toArray());

@@ -34,6 +34,7 @@ final class ProjectionSession extends DeliverySession {
     private final AtomicBoolean caughtUp = new AtomicBoolean();
     private final Object opening = new Object();
     private volatile Tables tables;
+    private volatile boolean isDrained;
 
     /** The last attempt to open a rebuild's connection, which completes with its problem or with "". */
     private CompletableFuture<String> connecting;
@@ -77,6 +78,7 @@ final class ProjectionSession extends DeliverySession {
                                 ? new Database(() -> openFile(writer))
                                 : isRebuild ? new Database(projection.connect()) : worker.live,
                         writer);
+                closeIfDrained();
             }
             return tables;
         }
@@ -275,7 +277,12 @@ final class ProjectionSession extends DeliverySession {
     @Override
     protected void drain() {
         super.drain();
-        if (isRebuild && tables != null) {
+        isDrained = true;
+        closeIfDrained();
+    }
+
+    private void closeIfDrained() {
+        if (isDrained && isRebuild && tables != null) {
             ProjectionWorker.closeSoon(tables.db());
         }
     }
