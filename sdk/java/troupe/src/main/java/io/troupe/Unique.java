@@ -111,7 +111,8 @@ public final class Unique {
         return text != null && ERASED.matcher(text).matches();
     }
 
-    AggregateModel model() {
+    /** Returns the internal model, for the worker and the test kit. */
+    public AggregateModel model() {
         ObjectNode mark = Json.object()
                 .put("event", "Claimed")
                 .put("field", "owner")

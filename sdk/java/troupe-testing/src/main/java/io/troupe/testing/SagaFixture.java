@@ -24,10 +24,14 @@ public final class SagaFixture {
     final Map<Part<?>, Object> responses = new HashMap<>();
     final Map<String, Step.Task<?>> steps = new HashMap<>();
     final List<Signal> signals = new ArrayList<>();
+    final List<String> unpatched = new ArrayList<>();
     long cancelAfterMs = Long.MAX_VALUE;
     private SimulatedRun run;
 
     record Signal(long afterMs, Supplier<Buffer> append) {}
+
+    /** Is returned by a replaced task whose attempt takes simulated time. The outcome is a result or an exception. */
+    public record Slow(Duration takes, Object outcome) {}
 
     /** Begins a test of an instance of a {@link ProcessManager}. */
     public SagaFixture(Object processManager) {
@@ -67,6 +71,13 @@ public final class SagaFixture {
     public SagaFixture withMetadata(Map<String, String> entries) {
         checkUnstarted();
         log.metadata = Arguments.metadata(entries);
+        return this;
+    }
+
+    /** Makes {@code saga.patched} false for these names, as in a run that older code has begun. */
+    public SagaFixture unpatched(String... names) {
+        checkUnstarted();
+        unpatched.addAll(List.of(names));
         return this;
     }
 

@@ -6,6 +6,7 @@ import io.troupe.Part;
 import io.troupe.Refused;
 import io.troupe.Step;
 import io.troupe.Stored;
+import io.troupe.internal.Arguments;
 import io.troupe.internal.Failures;
 import io.troupe.internal.Reflection;
 import io.troupe.internal.Threads;
@@ -82,6 +83,7 @@ final class SimulatedRun implements Execution.Port {
 
     private void execute() {
         execution = new Execution(process, start, this);
+        script.unpatched.forEach(execution::unpatch);
         execution.run();
         if (defect != null) {
             throw Reflection.rethrow(defect);
@@ -176,6 +178,7 @@ final class SimulatedRun implements Execution.Port {
         Message options = message.message(14);
         long backoffMs = options.has(2) ? options.number(2) : 100;
         long atMs = nowMs;
+        Buffer failure = new Buffer();
         for (int attempt = 1; ; attempt++) {
             Step step = new Step(name, "key-" + name, attempt);
             Object value;
@@ -186,13 +189,20 @@ final class SimulatedRun implements Execution.Port {
             } catch (InterruptedException e) {
                 throw new AssertionError(e);
             }
+            if (value instanceof SagaFixture.Slow slow) {
+                atMs += Arguments.positiveMs("Slow", slow.takes());
+                value = slow.outcome();
+            }
             if (value instanceof Error || execution.defect() != null) {
                 throw Reflection.rethrow(value instanceof Error error ? error : execution.defect());
+            }
+            if (atMs > deadline(message)) {
+                return new Due(message, deadline(message), Outcome.Kind.TIMEOUT, failure.number(8, attempt));
             }
             if (!(value instanceof Throwable error) || value instanceof Refused) {
                 return new Due(message, atMs, Outcome.Kind.OK, new Buffer().bytes(4, result(operation, value)));
             }
-            Buffer failure = new Buffer().error(6, Failures.describe(error)).number(8, attempt);
+            failure = new Buffer().error(6, Failures.describe(error)).number(8, attempt);
             if (attempt == options.integer(1)) {
                 return new Due(message, atMs, Outcome.Kind.FAILED, failure);
             }

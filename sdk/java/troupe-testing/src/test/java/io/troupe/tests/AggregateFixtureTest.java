@@ -1,16 +1,19 @@
 package io.troupe.tests;
 
 import static io.troupe.testing.AggregateFixture.given;
+import static io.troupe.testing.AggregateFixture.together;
 import static io.troupe.tests.Support.fails;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 
 import io.troupe.Aggregate;
 import io.troupe.Code;
 import io.troupe.Command;
+import io.troupe.Effect;
 import io.troupe.Evolve;
 import io.troupe.Refused;
 import io.troupe.Reply;
 import io.troupe.Timer;
+import io.troupe.Unique;
 import io.troupe.tests.Purse.Added;
 import io.troupe.tests.Purse.Noted;
 import java.time.Duration;
@@ -24,6 +27,7 @@ import java.util.HashSet;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
 import java.util.PriorityQueue;
 import java.util.Queue;
 import java.util.Set;
@@ -122,6 +126,76 @@ class AggregateFixtureTest {
                 .when(PurseCommands.mail("https://example.com"))
                 .whenEffectEnds(402, "no")
                 .then(new Noted("mail false no"));
+    }
+
+    @Test
+    void tellsWhichTimersHaveFired() {
+        var purse = given(Purse.class).when(PurseCommands.remind(Duration.ofDays(2)));
+        purse.whenTimePasses(Duration.ofDays(2)).thenFired(PurseCommands.note("due"));
+        fails("expected the fired commands", purse::thenFired);
+        purse.whenTimePasses(Duration.ofDays(2)).thenFired();
+    }
+
+    @Aggregate("courier")
+    static class Courier {
+        @Command(alone = false)
+        Noted join() {
+            return new Noted("joined");
+        }
+
+        @Command
+        Effect post(String what) {
+            return Effect.post("https://example.com").outcome(CourierCommands.postedOutcome(what));
+        }
+
+        @Command
+        Noted posted(String what, boolean ok, String error, int tries) {
+            return new Noted(what + " " + ok + " " + error + " " + tries);
+        }
+
+        @Evolve
+        void on(Noted event) {}
+    }
+
+    @Test
+    void endsAChosenEffectWithAnError() {
+        var kit = given(Courier.class);
+        List.of("a", "b", "c").forEach(what -> kit.when(CourierCommands.post(what)));
+        Effect second = kit.effects().get(1);
+        kit.whenEffectEnds(second, 0, "", "timed out", 3).then(new Noted("b false timed out 3"));
+        fails("expected the pending effect", () -> kit.whenEffectEnds(second, 200, "", "", 1));
+        kit.whenEffectEnds(503, "").then(new Noted("a false the answer has the status 503 1"));
+        kit.whenEffectEnds(0, "").then(new Noted("c false no answer 1"));
+    }
+
+    @Test
+    void aTransactionChangesAllFixturesOrNone() {
+        var a = given(Purse.class, new Added(5, "EUR")).withId("a");
+        var b = given(Purse.class).withId("b");
+        var moved = together(b.part(PurseCommands.add(2)), a.part(PurseCommands.add(-2)))
+                .then(new Added(2, "EUR"), new Added(-2, "EUR"));
+        a.thenReply(3);
+        fails("expected the changes", () -> moved.then(new Added(2, "EUR")));
+        fails("further changes", () -> moved.then(new Added(2, "EUR"), new Added(-2, "EUR"), new Noted("")));
+        var refused = together(a.part(PurseCommands.add(9)), b.part(PurseCommands.add(-9)));
+        fails("was refused", a::state);
+        assertEquals(Optional.of(b), refused.thenRefused("too little").refusedBy());
+        assertEquals(List.of(3L, 2L), List.of(a.query(PurseCommands.total()), b.state().cents));
+        together(b.part(PurseCommands.add(-9)), a.part(PurseCommands.add(-9))).thenRefused(new Purse.TooLittle(3));
+    }
+
+    @Test
+    void aTransactionKeepsTheRulesOfANode() {
+        var courier = given(Courier.class);
+        fails("alone = false", () -> courier.when(CourierCommands.join()));
+        fails("1 to 8 parts", () -> together());
+        fails("two parts", () -> together(courier.part(CourierCommands.join()), courier.part(CourierCommands.join())));
+        Unique names = new Unique("username", null);
+        var name = given(names);
+        together(courier.part(CourierCommands.join()), name.part(names.claim("Ann", "a").command()));
+        courier.then(new Noted("joined"));
+        together(courier.part(CourierCommands.join()), name.part(names.claim("Ann", "b").command()))
+                .thenRefused("taken");
     }
 
     @Test

@@ -13,9 +13,11 @@ import io.troupe.Refused;
 import io.troupe.RunException;
 import io.troupe.RunHandle;
 import io.troupe.Saga;
+import io.troupe.StepOptions;
 import io.troupe.Stored;
 import io.troupe.Worker;
 import io.troupe.testing.SagaFixture;
+import io.troupe.testing.SagaFixture.Slow;
 import io.troupe.testing.TroupeExtension;
 import io.troupe.tests.Purse.Noted;
 import java.time.Duration;
@@ -50,6 +52,31 @@ class SagaTest {
         bed.node().advance(Duration.ofDays(30));
         assertEquals("3 true", run.result(String.class));
         assertEquals(3, errands.calls.get());
+    }
+
+    @Test
+    void theKitPlaysARunThatOlderCodeHasBegun() {
+        play(kit.unpatched("new"), "retry").thenResult("3 false");
+    }
+
+    @ProcessManager("hasty")
+    @Follows(Purse.class)
+    static class Hasty {
+        @On
+        String asked(Stored<Purse.Asked> event, Saga saga) {
+            saga.step("call", new StepOptions().timeout(Duration.ofSeconds(10)), step -> {});
+            return Duration.between(event.time(), saga.now()).toString();
+        }
+    }
+
+    @Test
+    void aSlowAttemptTakesSimulatedTime() {
+        Slow failing = new Slow(Duration.ofSeconds(4), new IllegalStateException("down"));
+        Slow working = new Slow(Duration.ofSeconds(5), null);
+        play(new SagaFixture(new Hasty()).step("call", step -> step.attempt() < 2 ? failing : working), "a")
+                .thenResult("PT9.1S");
+        play(new SagaFixture(new Hasty()).step("call", step -> step.attempt() < 3 ? failing : working), "a")
+                .thenFailed("down");
     }
 
     @Test

@@ -25,7 +25,7 @@ public final class Handler {
     final Codec reply;
 
     final boolean isCommand;
-    final boolean isAlone;
+    public final boolean isAlone;
     final Command.Entities entities;
 
     /** Counts calls roughly, without a lock, to sample them. */

@@ -424,6 +424,11 @@ public final class Execution implements Runnable {
         });
     }
 
+    /** Makes {@link #patched} false for a name. The test kit calls it before the run. */
+    public void unpatch(String name) {
+        patches.put(name, false);
+    }
+
     private void takeOutcome() {
         if (!unfinished.isEmpty() && operations.stream().noneMatch(Operation::isPending)) {
             throw halting(new IllegalStateException("deadlock: the run's branches wait for each other"));
