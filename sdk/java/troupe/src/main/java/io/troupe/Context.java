@@ -17,6 +17,9 @@ public interface Context {
     /** Returns the time of the command or event, which is the same in every replay. */
     Instant time();
 
+    /** Returns the command's id, which need not be text. Only a command may ask. */
+    byte[] commandId();
+
     /** Returns the command's metadata. Only a command may ask. */
     Map<String, String> metadata();
 

@@ -30,7 +30,8 @@ public final class JdbcProjection {
 
     /**
      * Waits until the tables include a command's events, or fails with TIMEOUT. It works in any process. It fails with
-     * GONE if the tables were built from another event history than that of the process's open clients.
+     * GONE if the tables were built from another event history than that of the process's open clients. The message
+     * of a TIMEOUT may quote the error of another user's event, so do not show it to end users.
      */
     public void await(Position position, Duration timeout) {
         long deadlineMs = Threads.nowMs() + Arguments.positiveMs("timeout", timeout);
@@ -43,7 +44,7 @@ public final class JdbcProjection {
                 throw new TroupeException(
                         Code.TIMEOUT,
                         "projection " + model.name() + " has not reached " + position
-                                + "; troupe projection status says why");
+                                + Progress.whyBehind(model, position));
             }
             Threads.pause(Math.min(50, 2 + looks));
         }

@@ -82,11 +82,11 @@ final class Transaction {
             throw failure(answer, commandId);
         }
         if (isSingle()) {
-            return List.of(sent(first, answer));
+            return List.of(sent(first, answer, commandId));
         }
         List<Message> answers = answer.message().messages(1);
         return IntStream.range(0, parts.size())
-                .<Sent<?>>mapToObj(i -> sent(parts.get(i), new Answer(answers.get(i))))
+                .<Sent<?>>mapToObj(i -> sent(parts.get(i), new Answer(answers.get(i)), commandId))
                 .toList();
     }
 
@@ -101,7 +101,7 @@ final class Transaction {
         return error;
     }
 
-    private static Sent<?> sent(Part<?> part, Answer answer) {
+    private static Sent<?> sent(Part<?> part, Answer answer, String commandId) {
         Codec codec = part.command().replyCodec();
         byte[] reply = answer.payload();
         try {
@@ -110,7 +110,8 @@ final class Transaction {
                     answer.seq(),
                     answer.fields().integer(9),
                     answer.position(),
-                    answer.fields().has(11));
+                    answer.fields().has(11),
+                    commandId);
         } catch (Mismatch e) {
             throw new IllegalStateException(
                     part.command().name() + " has taken effect, but its reply cannot be read: " + e.getMessage(), e);

@@ -208,6 +208,13 @@ class AggregateFixtureTest {
     }
 
     @Test
+    void onlyThePartsOfATransactionShareACommandId() {
+        var a = given(Purse.class).withId("a").when(PurseCommands.sign()).then(new Noted("command-1"));
+        together(a.part(PurseCommands.sign()), given(Purse.class).part(PurseCommands.sign()))
+                .then(new Noted("command-2"), new Noted("command-2"));
+    }
+
+    @Test
     void drawsVersionFourUuids() {
         var kit = given(Purse.class).when(PurseCommands.draw()).when(PurseCommands.draw());
         assertEquals(2, kit.state().notes.stream()

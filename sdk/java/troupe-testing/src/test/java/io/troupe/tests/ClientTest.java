@@ -65,6 +65,16 @@ class ClientTest {
     }
 
     @Test
+    void aCommandAndItsCallerSeeTheSameId() {
+        List<String> ids = List.of(
+                client.send(id, PurseCommands.sign()).commandId(),
+                client.sendAsync(id, PurseCommands.sign()).join().commandId(),
+                client.together(PurseCommands.sign().to(id), PurseCommands.add().to("other-" + id)).get(0).commandId());
+        assertEquals(ids, client.state(Purse.class, id).notes);
+        assertEquals(3, Set.copyOf(ids).size());
+    }
+
+    @Test
     void failuresHaveTheirCodes() {
         fails(Code.NOT_FOUND, () -> client.query(id, PurseCommands.total()));
         client.send(id, PurseCommands.add(5), new SendOptions().expected(0));

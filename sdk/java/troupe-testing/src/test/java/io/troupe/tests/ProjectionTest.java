@@ -38,6 +38,7 @@ import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.Semaphore;
+import java.util.function.Supplier;
 import org.junit.jupiter.api.Assumptions;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.RegisterExtension;
@@ -189,6 +190,23 @@ class ProjectionTest {
             Support.until("it stops there", () -> troupe(bed.node().url(), "projection", "status", "sums")
                     .contains("purse/a event 2"));
             assertTrue(worker.isReady());
+        }
+    }
+
+    @ParameterizedTest
+    @ValueSource(strings = {"sqlite", "postgresql"})
+    void aTimeoutSaysWhyTheProjectionHasStopped(String dialect) {
+        open(dialect);
+        var projection = new JdbcProjection(new Tenfold(), url);
+        Position poison = add("a", 13);
+        Supplier<String> why = () -> fails(Code.TIMEOUT, () -> projection.await(poison, Duration.ofMillis(1)))
+                .getMessage();
+        contains("troupe projection status", why.get());
+        try (Worker worker = serve(projection)) {
+            Support.until("it stops", () -> troupe(bed.node().url(), "projection", "status", "sums")
+                    .contains("must not commit"));
+            Support.until("the timeout says so", () -> why.get().matches(
+                    "(?s).*; its state is \"stopped\" at " + poison + ", with the error: .*must not commit.*"));
         }
     }
 

@@ -16,6 +16,7 @@ import io.troupe.Refused;
 import io.troupe.Reply;
 import io.troupe.Timer;
 import io.troupe.Upcast;
+import java.nio.charset.StandardCharsets;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
@@ -67,6 +68,11 @@ class Purse {
     @Command
     Noted draw(Context context) {
         return new Noted(context.uuid().toString());
+    }
+
+    @Command
+    Noted sign(Context context) {
+        return new Noted(new String(context.commandId(), StandardCharsets.UTF_8));
     }
 
     @Command

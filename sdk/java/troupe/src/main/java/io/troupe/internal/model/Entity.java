@@ -197,6 +197,11 @@ public final class Entity implements Context {
     }
 
     @Override
+    public byte[] commandId() {
+        return command().bytes(4);
+    }
+
+    @Override
     public Map<String, String> metadata() {
         return Json.metadata(command().bytes(6));
     }
@@ -220,7 +225,8 @@ public final class Entity implements Context {
 
     private Message command() {
         if (command == null) {
-            throw new IllegalStateException("only a command has metadata and random numbers; put them into its event");
+            throw new IllegalStateException(
+                    "only a command has a command id, metadata and random numbers; put them into its event");
         }
         return command;
     }

@@ -1,16 +1,19 @@
 package io.troupe.internal.projections;
 
+import com.fasterxml.jackson.databind.JsonNode;
 import io.troupe.Code;
+import io.troupe.internal.json.Json;
 import io.troupe.internal.model.ConsumerModel;
 import io.troupe.internal.wire.Answer;
 import io.troupe.internal.wire.Buffer;
 import io.troupe.internal.wire.Call;
 import io.troupe.internal.wire.Cluster;
 import java.util.Deque;
+import java.util.Map;
 import java.util.Optional;
 import java.util.concurrent.ConcurrentLinkedDeque;
 
-/** Asks the clusters of this process's open clients whether a feed position belongs to their event history. */
+/** Asks the clusters of this process's open clients about their event history, and why a projection has stopped. */
 public final class Histories {
     private static final int ASKED_MAX = 4;
     private static final long TIMEOUT_MS = 1000;
@@ -43,5 +46,33 @@ public final class Histories {
             }
         }
         return why;
+    }
+
+    /** Returns why a projection does not reach a position, to append to a message; "" if it runs or none says. */
+    static String whyStopped(String name, String database, String position) {
+        byte[] ask = Json.bytes(Map.of("kind", "projection", "database", database, "position", position));
+        for (Cluster cluster : CLUSTERS.stream().limit(ASKED_MAX).toList()) {
+            Answer answer = cluster.call(new Call(Call.Kind.QUERY, "$consumers", name, "List", ask).json(), TIMEOUT_MS);
+            JsonNode listed = answer.code() == Code.OK ? Json.parse(answer.payload()).path("consumers") : Json.object();
+            if (!listed.isEmpty()) {
+                StringBuilder why = new StringBuilder();
+                listed.forEach(one -> why.append(describeStop(one)));
+                return why.toString();
+            }
+        }
+        return "";
+    }
+
+    private static String describeStop(JsonNode listed) {
+        String state = listed.path("state").asText();
+        String text = "; its " + (listed.path("rebuilding").asBoolean() ? "rebuild's " : "")
+                + "state is \"" + state + "\"";
+        // In any other state, the event and the error are of the past.
+        if (state.equals("stopped") || state.equals("stalled")) {
+            String at = listed.path("stopped_at").asText();
+            String error = listed.path("error").asText();
+            text += (at.isEmpty() ? "" : " at " + at) + (error.isEmpty() ? "" : ", with the error: " + error);
+        }
+        return state.equals("running") ? "" : text;
     }
 }

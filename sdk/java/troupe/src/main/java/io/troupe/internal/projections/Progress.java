@@ -65,6 +65,18 @@ public final class Progress {
         return isThere && gone.isEmpty();
     }
 
+    /** Returns the end of a timeout's message, with the reason if a cluster knows one. */
+    public static String whyBehind(ProjectionModel model, Position position) {
+        String why;
+        try (Database db = new Database(model.connect())) {
+            String database = new Scripts(model, db).identity(state(db, model.name()).path("id").asText());
+            why = Histories.whyStopped(model.name(), database, position.toString());
+        } catch (SqlFailure noTables) {
+            why = "";
+        }
+        return why.isEmpty() ? "; troupe projection status says why" : why;
+    }
+
     /** Undoes the form in which a position of a version above 1 is stored, which no node would accept. */
     private static String unfenced(String stored) {
         if (!stored.startsWith("f1.") || !stored.contains("-")) {
