@@ -138,9 +138,27 @@ public final class Client implements AutoCloseable {
 
     /** Sends a transaction with options, which apply to all parts. */
     public List<Sent<?>> together(List<? extends Part<?>> parts, SendOptions options) {
+        return commit(parts, forAllParts(options));
+    }
+
+    /** Sends a transaction without waiting, like {@link #sendAsync}. */
+    public CompletableFuture<List<Sent<?>>> togetherAsync(Part<?>... parts) {
+        return togetherAsync(List.of(parts), NO_OPTIONS);
+    }
+
+    /** Sends a transaction with options, without waiting. */
+    public CompletableFuture<List<Sent<?>>> togetherAsync(List<? extends Part<?>> parts, SendOptions options) {
+        Transaction transaction = new Transaction(parts);
+        Call call = transaction.call();
+        String commandId = identify(call, forAllParts(options));
+        return cluster.submit(call, limit(options.timeoutMs))
+                .thenApplyAsync(answer -> transaction.results(answer, commandId), Threads.CALLBACKS);
+    }
+
+    private static SendOptions forAllParts(SendOptions options) {
         Arguments.check(
                 options.expected == null, "together: each part has its own sequence number; use Part.expecting");
-        return commit(parts, options);
+        return options;
     }
 
     private List<Sent<?>> commit(List<? extends Part<?>> parts, SendOptions options) {
@@ -164,36 +182,76 @@ public final class Client implements AutoCloseable {
 
     /** Sends a query with options. */
     public <R> R query(String id, QueryCall<R> query, ReadOptions options) {
-        Call call = options.applyTo(new Call(Call.Kind.QUERY, query.type(), id, query.name(), query.payload()));
-        return Reflection.cast(query.replyCodec()
-                .decode(cluster.call(call, limit(options.timeoutMs)).checked().payload(), false));
+        return reply(query, cluster.call(queryCall(id, query, options), limit(options.timeoutMs)));
+    }
+
+    /** Sends a query without waiting, like {@link #sendAsync}. */
+    public <R> CompletableFuture<R> queryAsync(String id, QueryCall<R> query) {
+        return queryAsync(id, query, new ReadOptions());
+    }
+
+    /** Sends a query with options, without waiting. */
+    public <R> CompletableFuture<R> queryAsync(String id, QueryCall<R> query, ReadOptions options) {
+        return cluster.submit(queryCall(id, query, options), limit(options.timeoutMs))
+                .thenApplyAsync(answer -> reply(query, answer), Threads.CALLBACKS);
+    }
+
+    private static Call queryCall(String id, QueryCall<?> query, ReadOptions options) {
+        return options.applyTo(new Call(Call.Kind.QUERY, query.type(), id, query.name(), query.payload()));
+    }
+
+    private static <R> R reply(QueryCall<R> query, Answer answer) {
+        return Reflection.cast(query.replyCodec().decode(answer.checked().payload(), false));
     }
 
     /** Returns a copy of an entity's current state. */
     public <A> A state(Class<A> aggregate, String id) {
-        return state(aggregate, id, new Buffer());
+        return state(aggregate, id, new ReadOptions());
+    }
+
+    /** Returns the current state with options. */
+    public <A> A state(Class<A> aggregate, String id, ReadOptions options) {
+        return state(aggregate, id, new Buffer(), options);
     }
 
     /** Returns an entity's state after the event with a sequence number. */
     public <A> A state(Class<A> aggregate, String id, long seq) {
-        return state(aggregate, id, new Buffer().number(1, Arguments.atLeast("seq", seq, 1)));
+        return state(aggregate, id, seq, new ReadOptions());
+    }
+
+    /** Returns the state after an event, with options. */
+    public <A> A state(Class<A> aggregate, String id, long seq, ReadOptions options) {
+        return state(aggregate, id, new Buffer().number(1, Arguments.atLeast("seq", seq, 1)), options);
     }
 
     /** Returns the state that an entity had at a time. */
     public <A> A state(Class<A> aggregate, String id, Instant time) {
-        return state(aggregate, id, new Buffer().number(2, Math.max(1, time.toEpochMilli())));
+        return state(aggregate, id, time, new ReadOptions());
+    }
+
+    /** Returns the state at a time, with options. */
+    public <A> A state(Class<A> aggregate, String id, Instant time, ReadOptions options) {
+        return state(aggregate, id, new Buffer().number(2, Math.max(1, time.toEpochMilli())), options);
     }
 
     /** Returns the current state of an entity whose aggregate has no class here. */
     public JsonNode state(String type, String id) {
-        return json(new Call(Call.Kind.STATE, type, id, "", Buffer.EMPTY).routed())
-                .get("state");
+        return state(type, id, new ReadOptions());
     }
 
-    private <A> A state(Class<A> aggregate, String id, Buffer moment) {
-        String type = AggregateModel.withCode(aggregate).name();
-        JsonNode found = json(new Call(Call.Kind.STATE, type, id, "", moment.toArray()).routed());
-        return aggregate.cast(Codecs.STATES.of(aggregate).decode(Json.bytes(found.get("state")), false));
+    /** Returns the current state as JSON, with options. */
+    public JsonNode state(String type, String id, ReadOptions options) {
+        return state(type, id, new Buffer(), options);
+    }
+
+    private JsonNode state(String type, String id, Buffer moment, ReadOptions options) {
+        Call call = options.applyTo(new Call(Call.Kind.STATE, type, id, "", moment.toArray()));
+        return Json.parse(cluster.call(call, limit(options.timeoutMs)).checked().payload()).get("state");
+    }
+
+    private <A> A state(Class<A> aggregate, String id, Buffer moment, ReadOptions options) {
+        JsonNode found = state(AggregateModel.withCode(aggregate).name(), id, moment, options);
+        return aggregate.cast(Codecs.STATES.of(aggregate).decode(Json.bytes(found), false));
     }
 
     /** Begins a read of one entity's events. */
@@ -218,10 +276,18 @@ public final class Client implements AutoCloseable {
 
     /** Lists the ids that begin with a prefix, which may be empty, in their byte order. */
     public Stream<String> entities(Class<?> aggregate, String prefix) {
+        return entities(aggregate, prefix, "");
+    }
+
+    /** Lists those of the ids that come after an id, to resume an earlier list. */
+    public Stream<String> entities(Class<?> aggregate, String prefix, String after) {
         String type = AggregateModel.of(aggregate).name();
         ObjectNode ask = Json.object().put("limit", 1000);
         if (!prefix.isEmpty()) {
             ask.put("prefix", prefix);
+        }
+        if (!after.isEmpty()) {
+            ask.put("after", after);
         }
         Function<JsonNode, JsonNode> read =
                 request -> json(new Call(Call.Kind.ENTITIES, type, "", "", Json.bytes(request)).apart(0));
@@ -285,9 +351,13 @@ public final class Client implements AutoCloseable {
 
     /** Calls one of the node's own services in protobuf. */
     Message service(Call.Kind kind, String type, String id, String name, Buffer ask) {
+        return service(kind, type, id, name, ask, Map.of());
+    }
+
+    Message service(Call.Kind kind, String type, String id, String name, Buffer ask, Map<String, String> metadata) {
         Call call = new Call(kind, type, id, name, ask.toArray());
         if (kind == Call.Kind.COMMAND) {
-            call.fields().text(6, UUID.randomUUID().toString());
+            call.fields().text(6, UUID.randomUUID().toString()).text(22, Arguments.metadata(metadata));
         }
         return cluster.call(call, timeoutMs).checked().message();
     }
@@ -305,9 +375,9 @@ public final class Client implements AutoCloseable {
     }
 
     /** Reads an EventPage. A reader that follows outlasts any outage. */
-    Message page(Supplier<Call> make, boolean follows) {
+    Message page(Supplier<Call> make, boolean follows, long ownMs) {
         while (true) {
-            Answer answer = cluster.call(make.get().json(), timeoutMs);
+            Answer answer = cluster.call(make.get().json(), limit(ownMs));
             if (!follows || !answer.code().isRetryable() || answer.lasting()) {
                 return answer.checked().message();
             }

@@ -53,6 +53,14 @@ public final class Feed {
         return this;
     }
 
+    /** Selects the events of these shards, instead of all. */
+    public Feed shards(int... shards) {
+        for (int shard : shards) {
+            filter.element(6, Arguments.atLeast("a shard", shard, 0));
+        }
+        return this;
+    }
+
     /** Adds a {@link Deleted} event for each deleted entity. */
     public Feed deletions() {
         filter.flag(13, true);
@@ -91,7 +99,11 @@ public final class Feed {
     private Page read(String position, long waitMs, boolean follows) {
         byte[] ask =
                 new Buffer().text(1, position).number(5, waitMs).put(filter).toArray();
-        Message page = client.page(() -> new Call(Call.Kind.FEED, "", "", "", ask).apart(waitMs), follows);
-        return new Page(page.messages(1).stream().map(decoder::decode).toList(), page.text(2), page.has(4));
+        Message page = client.page(() -> new Call(Call.Kind.FEED, "", "", "", ask).apart(waitMs), follows, 0);
+        List<Stored<Object>> events = page.messages(1).stream().map(decoder::decode).toList();
+        for (int i = 0; i < events.size(); i++) {
+            events.get(i).resume = i == events.size() - 1 ? page.text(2) : position;
+        }
+        return new Page(events, page.text(2), page.has(4));
     }
 }

@@ -16,6 +16,7 @@ public final class History {
     private final EventDecoder decoder;
     private final String id;
     private long fromSeq;
+    private ReadOptions reading = new ReadOptions();
 
     History(Client client, EventDecoder decoder, String id) {
         this.client = client;
@@ -26,6 +27,12 @@ public final class History {
     /** Starts at the event with this sequence number. */
     public History from(long seq) {
         fromSeq = Arguments.atLeast("from", seq, 1);
+        return this;
+    }
+
+    /** Sets the options for the read of each page. */
+    public History options(ReadOptions options) {
+        reading = options;
         return this;
     }
 
@@ -44,6 +51,7 @@ public final class History {
 
     /** Returns an endless stream that waits for new events, and resumes after any outage. */
     public Stream<Stored<Object>> follow() {
+        Arguments.check(!reading.stale, "follow: a stale read does not wait for events; remove stale()");
         return read(fromSeq, new Buffer(), Client.POLL_MS);
     }
 
@@ -56,7 +64,10 @@ public final class History {
                     .put(options)
                     .toArray();
             Message page = client.page(
-                    () -> new Call(Call.Kind.EVENTS, decoder.types().get(0), id, "", ask).apart(waitMs), waitMs > 0);
+                    () -> reading.writeTo(new Call(Call.Kind.EVENTS, decoder.types().get(0), id, "", ask))
+                            .apart(waitMs),
+                    waitMs > 0,
+                    reading.timeoutMs);
             return new Cursor(page.messages(1), page.has(1) ? page.number(3) : cursor.next, waitMs > 0 || page.has(4));
         };
         return Stream.iterate(

@@ -5,10 +5,10 @@ import io.troupe.internal.Tracing;
 import io.troupe.internal.wire.Call;
 import java.time.Duration;
 
-/** Holds the options of a query. Each setter changes and returns this object. */
+/** Holds the options of a read of one entity. Each setter changes and returns this object. */
 public final class ReadOptions {
     long timeoutMs;
-    private boolean stale;
+    boolean stale;
     private long after;
     private String traceparent;
 
@@ -37,7 +37,12 @@ public final class ReadOptions {
     }
 
     Call applyTo(Call call) {
-        call.json().fields().flag(11, stale).number(12, after).text(19, Tracing.traceparent(traceparent));
+        writeTo(call);
         return after > 0 ? call.apart(0) : stale ? call : call.routed();
+    }
+
+    Call writeTo(Call call) {
+        call.json().fields().flag(11, stale).number(12, after).text(19, Tracing.traceparent(traceparent));
+        return call;
     }
 }

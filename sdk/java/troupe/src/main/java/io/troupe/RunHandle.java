@@ -9,6 +9,7 @@ import io.troupe.internal.wire.Buffer;
 import io.troupe.internal.wire.Call;
 import io.troupe.internal.wire.Message;
 import java.time.Duration;
+import java.time.Instant;
 import java.util.ArrayList;
 import java.util.Comparator;
 import java.util.List;
@@ -24,12 +25,26 @@ public final class RunHandle {
 
     /**
      * Describes a run. Its state is "queued", "running", "waiting", "halted", "done", "failed", "cancelled" or
-     * "skipped". The reason says what it waits for, or why it has halted or failed.
+     * "skipped". The reason says what it waits for, or why it has halted or failed. It is due when it wakes, is
+     * retried or, if it has ended, expires.
      */
-    public record Status(String state, String reason, boolean stuck, List<Operation> operations) {}
+    public record Status(
+            String state, String reason, boolean stuck, List<Operation> operations, Optional<Instant> due) {
 
-    /** Describes a command, step, sleep, wait or patch of a run. */
-    public record Operation(String kind, String name, String state, int attempts, String error) {}
+        /** Describes a run that is not due. */
+        public Status(String state, String reason, boolean stuck, List<Operation> operations) {
+            this(state, reason, stuck, operations, Optional.empty());
+        }
+    }
+
+    /** Describes a command, step, sleep, wait or patch of a run. A command or wait has its entity as TYPE/ID. */
+    public record Operation(String kind, String name, String state, int attempts, String error, String entity) {
+
+        /** Describes an operation without an entity. */
+        public Operation(String kind, String name, String state, int attempts, String error) {
+            this(kind, name, state, attempts, error, "");
+        }
+    }
 
     RunHandle(Client client, String process, Position position) {
         this.client = client;
@@ -120,9 +135,10 @@ public final class RunHandle {
 
     private static Status statusOf(Message run) {
         List<Operation> operations = run.messages(19).stream()
-                .map(op -> new Operation(op.text(1), op.text(2), op.text(5), op.integer(6), op.text(7)))
+                .map(op -> new Operation(op.text(1), op.text(2), op.text(5), op.integer(6), op.text(7),
+                        op.text(3).isEmpty() ? "" : op.text(3) + "/" + op.text(4)))
                 .toList();
-        return new Status(run.text(10), run.text(11), run.has(12), operations);
+        return new Status(run.text(10), run.text(11), run.has(12), operations, Schedules.time(run.number(15)));
     }
 
     private Answer ended(long timeoutMs) {

@@ -8,6 +8,7 @@ import java.time.Instant;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Locale;
+import java.util.Map;
 import java.util.Optional;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
@@ -51,6 +52,12 @@ public final class Schedules {
 
     /** Adds a schedule, and says what becomes of missed runs. */
     public Schedule add(String name, String rule, String id, CommandCall<?> command, Missed missed) {
+        return add(name, rule, id, command, missed, Map.of());
+    }
+
+    /** Adds a schedule whose commands have metadata. */
+    public Schedule add(
+            String name, String rule, String id, CommandCall<?> command, Missed missed, Map<String, String> metadata) {
         Message item = change(
                 "Add",
                 name,
@@ -59,29 +66,30 @@ public final class Schedules {
                         .text(11, rule)
                         .text(12, command.name())
                         .bytes(13, command.payload())
-                        .text(14, missed.name().toLowerCase(Locale.ROOT)));
+                        .text(14, missed.name().toLowerCase(Locale.ROOT)),
+                metadata);
         item.texts(20).forEach(warning -> LOG.warn("schedule {}: {}", name, warning));
         return schedule(item);
     }
 
     /** Removes a schedule, or fails with NOT_FOUND. */
     public void remove(String name) {
-        change("Remove", name, new Buffer());
+        change("Remove", name);
     }
 
     /** Keeps a schedule from firing. */
     public Schedule pause(String name) {
-        return schedule(change("Pause", name, new Buffer()));
+        return schedule(change("Pause", name));
     }
 
     /** Lets a paused schedule continue with its next time. */
     public Schedule resume(String name) {
-        return schedule(change("Resume", name, new Buffer()));
+        return schedule(change("Resume", name));
     }
 
     /** Makes a schedule fire now, without waiting for its command. */
     public Schedule run(String name) {
-        return schedule(change("Run", name, new Buffer()));
+        return schedule(change("Run", name));
     }
 
     /** Lists all schedules by name. */
@@ -89,20 +97,24 @@ public final class Schedules {
         List<Schedule> found = new ArrayList<>();
         String after = "";
         do {
-            Message listing = ask(Call.Kind.QUERY, "Schedules", new Buffer().text(5, after));
+            Message listing = ask(Call.Kind.QUERY, "Schedules", new Buffer().text(5, after), Map.of());
             listing.messages(1).forEach(item -> found.add(schedule(item)));
             after = listing.has(2) ? listing.text(3) : "";
         } while (!after.isEmpty());
         return found;
     }
 
-    private Message change(String verb, String name, Buffer fields) {
-        return ask(Call.Kind.COMMAND, verb, fields.text(2, Arguments.matching("a schedule's name", name, ".+")))
-                .message(1);
+    private Message change(String verb, String name) {
+        return change(verb, name, new Buffer(), Map.of());
     }
 
-    private Message ask(Call.Kind kind, String verb, Buffer fields) {
-        Message listing = client.service(kind, "$timers", "all", verb, fields);
+    private Message change(String verb, String name, Buffer fields, Map<String, String> metadata) {
+        fields.text(2, Arguments.matching("a schedule's name", name, ".+"));
+        return ask(Call.Kind.COMMAND, verb, fields, metadata).message(1);
+    }
+
+    private Message ask(Call.Kind kind, String verb, Buffer fields, Map<String, String> metadata) {
+        Message listing = client.service(kind, "$timers", "all", verb, fields, metadata);
         if (listing.has(4)) {
             throw new TroupeException(
                     Code.UNAVAILABLE,
@@ -123,7 +135,7 @@ public final class Schedules {
                 item.text(8));
     }
 
-    private static Optional<Instant> time(long ms) {
+    static Optional<Instant> time(long ms) {
         return ms == 0 ? Optional.empty() : Optional.of(Instant.ofEpochMilli(ms));
     }
 }

@@ -6,9 +6,11 @@ import java.time.Instant;
 import java.util.List;
 import java.util.Locale;
 import java.util.Map;
+import java.util.stream.Stream;
 
 /** An event from the log, with what was stored beside its data. */
 public final class Stored<E> {
+    String resume = "";
     private final Message fields;
     private final E data;
 
@@ -66,6 +68,19 @@ public final class Stored<E> {
     /** Returns the event's tags. */
     public List<String> tags() {
         return fields.texts(11);
+    }
+
+    /** Returns the causes that the command has named in {@link SendOptions#dependsOn}. */
+    public List<Position> dependsOn() {
+        return fields.has(12) ? Stream.of(fields.text(12).split(",")).map(Position::parse).toList() : List.of();
+    }
+
+    /**
+     * Returns the position for {@link Feed#from} to save after this event of a feed. Resuming there repeats the
+     * event's page unless it is the last of the page, so skip an event whose seq you have handled.
+     */
+    public String resume() {
+        return resume;
     }
 
     /** Returns the event's index among those of its command. */

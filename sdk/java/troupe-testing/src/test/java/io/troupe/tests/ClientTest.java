@@ -17,6 +17,8 @@ import io.troupe.Deleted;
 import io.troupe.Feed;
 import io.troupe.Mapper;
 import io.troupe.Part;
+import io.troupe.Position;
+import io.troupe.ReadOptions;
 import io.troupe.Refused;
 import io.troupe.Schedules;
 import io.troupe.SendOptions;
@@ -30,6 +32,7 @@ import java.io.IOException;
 import java.net.InetSocketAddress;
 import java.nio.charset.StandardCharsets;
 import java.time.Duration;
+import java.time.Instant;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
@@ -155,6 +158,80 @@ class ClientTest {
         assertEquals(
                 1,
                 client.feed("purse").deletions().from(page.position()).stream().count());
+    }
+
+    @Test
+    void readsWaitForAPosition() {
+        Position last = client.send(id, PurseCommands.add(5)).position();
+        ReadOptions own = new ReadOptions().stale().after(last);
+        assertEquals(5, client.state(Purse.class, id, own).cents);
+        assertEquals(1, client.events(Purse.class, id).options(own).stream().count());
+        fails("remove stale()", client.events(Purse.class, id).options(own)::follow);
+        ReadOptions never = new ReadOptions().stale().after(new Position(last.shard(), 1L << 40))
+                .timeout(Duration.ofMillis(200));
+        fails(Code.TIMEOUT, () -> client.state(Purse.class, id, never));
+        fails(Code.TIMEOUT, () -> client.state(Purse.class, id, 1, never));
+        fails(Code.TIMEOUT, () -> client.state(Purse.class, id, Instant.now(), never));
+        fails(Code.TIMEOUT, () -> client.state("purse", id, never));
+        fails(Code.TIMEOUT, () -> client.events(Purse.class, id).options(never).stream().count());
+    }
+
+    @Test
+    void queriesAndTransactionsHaveFutures() {
+        fails("has no events", client.queryAsync(id, PurseCommands.total())::join);
+        List<Part<?>> parts = List.of(PurseCommands.add(2).to(id), PurseCommands.add(3).to("other-" + id));
+        var sent = client.togetherAsync(parts, new SendOptions().commandId("both")).join();
+        assertEquals(List.of(3L, "both"), List.of(sent.get(1).reply(), sent.get(1).commandId()));
+        fails("too little", client.togetherAsync(parts.get(0), PurseCommands.add(-9).to("other-" + id))::join);
+        fails("Part.expecting", () -> client.togetherAsync(parts, new SendOptions().expected(1)));
+        assertEquals(2, client.queryAsync(id, PurseCommands.total()).join());
+    }
+
+    @Test
+    void aListOfEntitiesResumes() {
+        Stream.of("a", "b", "c").forEach(end -> client.send(id + end, PurseCommands.add()));
+        assertEquals(List.of(id + "b", id + "c"), client.entities(Purse.class, id, id + "a").toList());
+    }
+
+    @Test
+    void aFeedSelectsShards() {
+        int shard = client.send(id, PurseCommands.add()).position().shard();
+        assertEquals(1, client.feed(Purse.class).id(id).shards(shard).stream().count());
+        assertEquals(0, client.feed(Purse.class).id(id).shards(shard == 0 ? 1 : 0).stream().count());
+    }
+
+    @Test
+    void aFeedResumesAtAnEventWithoutLosingOne() {
+        Feed feed = client.feed(Purse.class).id(id);
+        client.send(id, PurseCommands.add());
+        feed.next(Duration.ZERO);
+        client.send(id, PurseCommands.add());
+        client.send(id, PurseCommands.add());
+        assertEquals(
+                List.of(2L, 0L),
+                feed.next(Duration.ZERO).events().stream()
+                        .map(event -> feed.from(event.resume()).stream().count())
+                        .toList());
+    }
+
+    @Test
+    void anEventTellsItsCauses() {
+        Position cause = client.send("other-" + id, PurseCommands.add()).position();
+        client.send(id, PurseCommands.add());
+        client.send(id, PurseCommands.add(), new SendOptions().dependsOn(cause));
+        assertEquals(
+                List.of(List.of(), List.of(cause)),
+                client.events(Purse.class, id).stream().map(Stored::dependsOn).toList());
+    }
+
+    @Test
+    void aScheduleSendsItsMetadata() {
+        try (TestNode node = TestNode.start(Purse.class)) {
+            node.client().schedules()
+                    .add("s", "every 24h", id, PurseCommands.note("by "), Schedules.Missed.ONCE, Map.of("user", "ann"));
+            node.advance(Duration.ofDays(1));
+            assertEquals(List.of("by ann"), node.client().state(Purse.class, id).notes);
+        }
     }
 
     @Test

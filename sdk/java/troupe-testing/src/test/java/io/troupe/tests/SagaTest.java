@@ -21,8 +21,10 @@ import io.troupe.testing.SagaFixture.Slow;
 import io.troupe.testing.TroupeExtension;
 import io.troupe.tests.Purse.Noted;
 import java.time.Duration;
+import java.time.Instant;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
 import java.util.concurrent.CountDownLatch;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.RegisterExtension;
@@ -77,6 +79,18 @@ class SagaTest {
                 .thenResult("PT9.1S");
         play(new SagaFixture(new Hasty()).step("call", step -> step.attempt() < 3 ? failing : working), "a")
                 .thenFailed("down");
+    }
+
+    @Test
+    void aStatusTellsWhenARunIsDueAndWhatItWaitsFor() {
+        RunHandle run = start("listen");
+        run.awaitIdle();
+        Instant began = bed.client().events(Purse.class, "listen").stream().findFirst().orElseThrow().time();
+        RunHandle.Status status = run.status();
+        assertEquals(Optional.of(1L), status.due().map(due -> Duration.between(began, due).plusHours(12).toDays()));
+        assertEquals(
+                List.of("purse/listen", ""),
+                status.operations().stream().map(RunHandle.Operation::entity).toList());
     }
 
     @Test
