@@ -90,7 +90,7 @@ public final class Saga {
         Operation<T> operation = new Operation<>(
                 Operation.Kind.COMMAND,
                 transaction.name(),
-                outcome -> select.apply(transaction.results(outcome.answer(), "")));
+                outcome -> select.apply(transaction.results(outcome.answer(), outcome.commandId())));
         operation
                 .entity(first.command().type(), first.id())
                 .fields()

@@ -61,6 +61,9 @@ class Errands {
                         interrupted.countDown();
                     }
                 });
+            case "identify" -> {
+                return saga.send(id, PurseCommands.add()).commandId();
+            }
             case "forget" -> saga.startSend(id, PurseCommands.add(-1));
             case "together" ->
                 saga.together(

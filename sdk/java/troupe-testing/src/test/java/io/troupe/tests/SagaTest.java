@@ -22,6 +22,7 @@ import io.troupe.testing.TroupeExtension;
 import io.troupe.tests.Purse.Noted;
 import java.time.Duration;
 import java.time.Instant;
+import java.util.HexFormat;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
@@ -104,6 +105,13 @@ class SagaTest {
         assertEquals("ab", run.result(String.class));
         play(kit, "listen").thenResult("ab");
         play(new SagaFixture(errands), "listen").thenWaiting();
+    }
+
+    @Test
+    void aSagaSeesTheIdOfItsCommand() {
+        String seen = start("identify").result(String.class);
+        Stored<Object> added = bed.client().events(Purse.class, "identify").backwards().findFirst().orElseThrow();
+        assertEquals(HexFormat.of().formatHex(added.commandId()), seen);
     }
 
     @Test

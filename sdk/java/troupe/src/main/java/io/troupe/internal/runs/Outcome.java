@@ -4,6 +4,7 @@ import io.troupe.Code;
 import io.troupe.internal.wire.Answer;
 import io.troupe.internal.wire.Buffer;
 import io.troupe.internal.wire.Message;
+import java.util.HexFormat;
 
 /** How an operation has ended: a ToWorker message of runs.proto with the kind OUTCOME. */
 public record Outcome(Message fields) {
@@ -32,6 +33,10 @@ public record Outcome(Message fields) {
     /** Returns the StoredEvent that a wait has found. */
     public Message event() {
         return fields.message(4).message(1);
+    }
+
+    public String commandId() {
+        return HexFormat.of().formatHex(fields.bytes(7));
     }
 
     public String error() {
