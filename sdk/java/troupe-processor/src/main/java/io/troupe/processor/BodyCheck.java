@@ -14,6 +14,7 @@ import com.sun.source.tree.VariableTree;
 import com.sun.source.util.TreePath;
 import com.sun.source.util.TreeScanner;
 import com.sun.source.util.Trees;
+import io.troupe.Client;
 import java.util.HashMap;
 import java.util.HashSet;
 import java.util.List;
@@ -117,6 +118,12 @@ final class BodyCheck extends TreeScanner<Void, Void> {
                             + (role == Role.SAGA
                                     ? "a step, saga.now() or saga.sleep()"
                                     : "a field of the event, or Context.time()"));
+        }
+        if (role == Role.SAGA
+                && call.getMethodSelect() instanceof MemberSelectTree select
+                && fieldOf(select.getExpression()) != null
+                && Source.is(fieldOf(select.getExpression()).asType(), Client.class)) {
+            report(call, "each replay would repeat " + name + "; use saga.send, or call it in a step");
         }
         if (role == Role.EVOLVE && name.matches("(Refused\\.)?require")) {
             report(call, "a stored event cannot be refused; check this in the command");

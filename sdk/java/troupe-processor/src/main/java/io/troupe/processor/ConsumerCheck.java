@@ -9,6 +9,7 @@ import io.troupe.On;
 import io.troupe.ProcessManager;
 import io.troupe.Projection;
 import io.troupe.Saga;
+import io.troupe.Sql;
 import io.troupe.Stored;
 import io.troupe.Subscription;
 import java.lang.annotation.Annotation;
@@ -106,6 +107,12 @@ record ConsumerCheck(Source source, TypeElement type) {
                 && source.check(isSaga, method, "this method must finish its writes and return void")) {
             new TypeCheck(source, false).check(method.getReturnType(), method);
         }
+        source.check(
+                type.getAnnotation(Projection.class) == null
+                        || method.getParameters().size() == 2
+                                && Source.is(method.getParameters().get(1).asType(), Sql.class),
+                method,
+                "a projection's method takes the event and an Sql, even if it writes through Spring");
         if (isSaga) {
             source.check(
                     method.getParameters().size() == 2

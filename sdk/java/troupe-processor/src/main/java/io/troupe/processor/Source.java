@@ -1,5 +1,6 @@
 package io.troupe.processor;
 
+import com.sun.source.util.Trees;
 import io.troupe.Context;
 import io.troupe.Evolve;
 import io.troupe.Name;
@@ -30,6 +31,15 @@ record Source(ProcessingEnvironment environment) {
             environment.getMessager().printMessage(Diagnostic.Kind.ERROR, format.formatted(values), where);
         }
         return condition;
+    }
+
+    /** Returns false for an element of a library. Only javac can tell. */
+    boolean isCompiled(Element element) {
+        try {
+            return Trees.instance(environment).getPath(element) != null;
+        } catch (IllegalArgumentException anotherCompiler) {
+            return true;
+        }
     }
 
     /** Returns the annotated methods, including inherited ones. */

@@ -43,6 +43,10 @@ final class TypeCheck {
     private final Source source;
     private final boolean isState;
     private final Set<TypeElement> seen = new HashSet<>();
+    private final Set<Element> blamed = new HashSet<>();
+
+    /** The innermost element being checked that has a line in the sources. */
+    private Element place;
 
     TypeCheck(Source source, boolean isState) {
         this.source = source;
@@ -50,6 +54,8 @@ final class TypeCheck {
     }
 
     void check(TypeMirror type, Element where) {
+        Element outer = place;
+        place = outer == null || source.isCompiled(where) ? where : outer;
         boolean isSupported =
                 switch (type.getKind()) {
                     case INT, LONG, DOUBLE, BOOLEAN, ERROR -> true;
@@ -57,7 +63,7 @@ final class TypeCheck {
                     case DECLARED -> isSupported(type, where);
                     default -> false;
                 };
-        source.check(
+        report(
                 isSupported,
                 where,
                 "%s cannot be written as JSON; use %s",
@@ -66,11 +72,21 @@ final class TypeCheck {
         for (AnnotationMirror annotation : where.getAnnotationMirrors()) {
             String name = annotation.getAnnotationType().toString();
             boolean isRepeated = name.endsWith(".JsonProperty") && where.getAnnotation(Name.class) != null;
-            source.check(
+            report(
                     isRepeated || !name.matches("com\\.fasterxml\\..*\\.Json(Property|Ignore|Alias)"),
                     where,
                     "Troupe does not read @%s; to rename a field, add @Name",
                     name);
+        }
+        place = outer;
+    }
+
+    /** Shows the first error within a library's class at the user's own element that leads there. */
+    private void report(boolean isFine, Element where, String format, Object... values) {
+        if (!isFine && (where == place || source.isCompiled(where))) {
+            source.check(false, where, format, values);
+        } else if (!isFine && blamed.add(place)) {
+            source.check(false, place, "%s cannot be written as JSON: %s", place, format.formatted(values));
         }
     }
 
@@ -102,13 +118,13 @@ final class TypeCheck {
             boolean isConstructible = ElementFilter.constructorsIn(type.getEnclosedElements()).stream()
                             .anyMatch(one -> one.getParameters().isEmpty())
                     && (!type.getNestingKind().isNested() || Source.isStatic(type));
-            source.check(
+            report(
                     !isPlain || isConstructible,
                     type,
                     "%s is part of a state, so it needs a constructor without parameters, and must be static if nested",
                     type);
             for (VariableElement field : Source.fields(type)) {
-                source.check(
+                report(
                         !field.getModifiers().contains(Modifier.TRANSIENT),
                         field,
                         "every field of a state is saved, so none can be transient");

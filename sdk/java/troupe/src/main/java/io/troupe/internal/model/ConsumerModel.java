@@ -83,8 +83,9 @@ public final class ConsumerModel {
         Class<?>[] parameters = method.getParameterTypes();
         Arguments.check(
                 parameters.length == 1 && tool == null || parameters.length == 2 && parameters[1] == tool,
-                "%s has the wrong parameters for its kind of consumer",
-                label);
+                "%s must take the event%s",
+                label,
+                tool == null ? " and nothing else" : ", and then a parameter of the type " + tool.getSimpleName());
         Arguments.check(
                 tool == Saga.class || method.getReturnType() == void.class,
                 "%s must finish its writes and return void",
