@@ -72,7 +72,7 @@ static void respell_scalar(struct respelling *all, struct ac_form form, struct r
 		if (tr_value_is_below_ms(value)) {
 			respell_notice(all, TR_NOTICE_DATA_TIME,
 				"all its digits are stored, but JavaScript reads a time to the "
-				"millisecond, and Python to the microsecond");
+				"millisecond, and Python and Java to the microsecond");
 		}
 	} else {
 		pr_buffer_append(&all->out, value);
