@@ -3,6 +3,7 @@
 
 #include "actors/catalog/declared_core.h"
 #include "actors/catalog/module_declaration.h"
+#include "actors/catalog/schema_core.h"
 #include "runtime/base/assert.h"
 
 struct ac_personal ac_type_personal(const struct ac_type *type)
@@ -22,13 +23,63 @@ struct ac_by ac_mark_by(const Troupe__Work__Personal *mark)
 	return by;
 }
 
+/* Returns true if two conditions on a key allow a common value. Each is a list of values or a text,
+ * which also matches a number or boolean that is written so. */
+static bool personal_values_overlap(const json_t *one, const json_t *other)
+{
+	bool overlap = json_equal(one, other) ||
+		       (json_is_string(one) && ac_json_is(other, json_string_value(one))) ||
+		       (json_is_string(other) && ac_json_is(one, json_string_value(other)));
+	const json_t *list = json_is_array(one) ? one : other;
+	for (size_t i = 0; !overlap && i < json_array_size(list); i++) {
+		overlap =
+			personal_values_overlap(json_array_get(list, i), list == one ? other : one);
+	}
+	return overlap;
+}
+
+static bool personal_steps_are_disjoint(json_t *one, const json_t *other)
+{
+	bool are = json_is_integer(one) && json_is_integer(other) && !json_equal(one, other);
+	for (void *at = json_object_iter(one); !are && at != NULL;
+		at = json_object_iter_next(one, at)) {
+		const json_t *values = json_object_get(other, json_object_iter_key(at));
+		are = values != NULL &&
+		      !personal_values_overlap(json_object_iter_value(at), values);
+	}
+	return are;
+}
+
+/* Orders the steps from one object to the next: into lists, then a condition, then a member. */
+static int personal_step_rank(const json_t *step)
+{
+	return json_is_string(step) || json_is_null(step) ? 2 : json_is_object(step);
+}
+
+/* Returns true if two routes of one path certainly lead to different values. Their texts cannot
+ * show that, because each package spells the route to a member in its own way. */
+static bool personal_routes_are_disjoint(const char *one_text, const char *other_text)
+{
+	json_t *one = json_loads(one_text, 0, NULL), *other = json_loads(other_text, 0, NULL);
+	bool are = false;
+	for (size_t i = 0, k = 0; !are && i < json_array_size(one) && k < json_array_size(other);) {
+		json_t *step = json_array_get(one, i), *other_step = json_array_get(other, k);
+		are = personal_steps_are_disjoint(step, other_step);
+		i += personal_step_rank(step) <= personal_step_rank(other_step);
+		k += personal_step_rank(other_step) <= personal_step_rank(step);
+	}
+	json_decref(one);
+	json_decref(other);
+	return are;
+}
+
 static bool personal_is_same_field(
 	const Troupe__Work__Personal *one, const Troupe__Work__Personal *other)
 {
 	return one->version == other->version && strcmp(one->field, other->field) == 0 &&
 	       strcmp(one->event, other->event) == 0 &&
-	       (one->route[0] == '\0' || other->route[0] == '\0' ||
-		       strcmp(one->route, other->route) == 0);
+	       (strcmp(one->route, other->route) == 0 ||
+		       !personal_routes_are_disjoint(one->route, other->route));
 }
 
 void ac_personal_merge(struct ac_personal *all, struct ac_personal older, bool can_end)

@@ -19,7 +19,7 @@ struct ac_personal {
 struct ac_personal ac_type_personal(const struct ac_type *type);
 /* Adds each field of `older` that `all` does not have yet. all->marks is malloc'd, and borrows its
  * items. An item with the subject TROUPE_PERSONAL_NOBODY (no longer personal) overrides older items
- * for its field only if `can_end` is set. Two different routes count as two fields. */
+ * for its field only if `can_end` is set. Two disjoint routes count as two fields. */
 void ac_personal_merge(struct ac_personal *all, struct ac_personal older, bool can_end);
 
 static inline bool ac_mark_is_ended(const Troupe__Work__Personal *mark)
