@@ -6,7 +6,8 @@
 #include "proto/metadata.h"
 #include "runtime/base/assert.h"
 
-#define TEXT_MAX 4096u
+#define TEXT_MAX  4096u
+#define STEPS_MAX 256u /* of a route; personal_find recurses for each step */
 
 /* The search for a marker's field in the declaration of its event. */
 struct personal_leaf {
@@ -341,13 +342,14 @@ static rt_err personal_check_names(const Troupe__Work__Personal *mark, struct rt
 				 "be shorter than 4 KiB");
 }
 
-/* Checks that the names in a marker's route, if it has one, spell its field. */
+/* Checks that a marker's route, if it has one, is not too long, and that its names spell the field. */
 static rt_err personal_check_route(const Troupe__Work__Personal *mark, struct rt_errinfo *info)
 {
 	json_t *steps = json_loads(mark->route, 0, NULL);
 	struct rt_bytes path = rt_bytes_str(mark->field);
-	bool fits = true;
-	for (size_t i = 0; fits && i < json_array_size(steps); i++) {
+	const size_t count = json_array_size(steps);
+	bool fits = path.size > 0;
+	for (size_t i = 0; fits && i < count; i++) {
 		const json_t *step = json_array_get(steps, i);
 		if (json_is_string(step) || json_is_null(step)) {
 			fits = rt_bytes_is(ac_path_take(&path),
@@ -357,6 +359,10 @@ static rt_err personal_check_route(const Troupe__Work__Personal *mark, struct rt
 		}
 	}
 	json_decref(steps);
+	if (count > STEPS_MAX) {
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"its route has %zu steps, but the limit is %u", count, STEPS_MAX);
+	}
 	return mark->route[0] == '\0' || (fits && path.size == 0)
 		       ? RT_OK
 		       : rt_errinfo_set(info, RT_E_INVAL, "its route does not lead to it");
@@ -410,6 +416,9 @@ static rt_err personal_check_mark(const Troupe__Work__Type *type, Troupe__Work__
 		return rt_errinfo_set(info, RT_E_INVAL, "version %u of the event has no such field",
 			mark->version);
 	}
+	/* The catalog stores the resolved marker, and ignores a release that fails these checks. */
+	RT_TRY(personal_check_names(mark, info));
+	RT_TRY(personal_check_route(mark, info));
 	if (mark->by[0] != '\0' && !personal_has_by(type, &leaf)) {
 		return rt_errinfo_set(info, RT_E_INVAL,
 			"`by` is \"%.64s\", but no text or integer field has that name %s",

@@ -4,6 +4,7 @@
 #include "actors/call/call.h"
 #include "actors/catalog/catalog.h"
 #include "actors/catalog/example_names.h"
+#include "actors/catalog/personal.h"
 #include "actors/module/codec.h"
 #include "cmd/examples/account/account.h"
 #include "cmd/examples/account/application.h"
@@ -374,6 +375,74 @@ static void a_damaged_declaration_is_refused_or_works(void **state)
 	rt_bytes_free(payload);
 }
 
+static void a_newer_marker_replaces_an_older_one_unless_their_routes_are_disjoint(void **state)
+{
+	(void)state;
+	static const struct {
+		const char *one, *other;
+		size_t count;
+	} cases[] = {
+		{"['pay',{'kind':'card'},'no']", "['pay',{'kind':['card']},'no']", 1},
+		{"[true,'pay',true,{'kind':'card'},true,'no']",
+			"[{'v':[1]},'pay',{'kind':['debit','card'],'x':[2]},'no']", 1},
+		{"['pay',{'kind':'1'},'no']", "['pay',{'kind':[1]},'no']", 1},
+		{"[{'kind':'a'},'pay','no']", "['pay',{'kind':'b'},'no']", 1},
+		{"['pay',[],1,'no']", "['pay',0,[],'no']", 1},
+		{"['pay',1,'no']", "[true,'pay',1,true,'no']", 1},
+		{"['pay',1,'no']", "", 1},
+		{"['pay',[],0,'no']", "[true,'pay',[],1,true,'no']", 2},
+		{"['pay',{'kind':'1'},'no']", "['pay',{'kind':[2]},'no']", 2},
+		{"[true,'pay',true,{'kind':'card'},true,'no']",
+			"[{'v':[1]},'pay',[],{'kind':['voucher']},'no']", 2},
+	};
+	for (size_t i = 0; i < 2 * sizeof(cases) / sizeof(cases[0]); i++) {
+		Troupe__Work__Personal one = TROUPE__WORK__PERSONAL__INIT, other = one,
+				       *marks[] = {&one, &other};
+		struct ac_personal all = {0};
+		one.route = strdup(quoted(cases[i / 2].one));
+		other.route = strdup(quoted(cases[i / 2].other));
+		ac_personal_merge(&all, (struct ac_personal){&marks[i % 2], 1}, true);
+		ac_personal_merge(&all, (struct ac_personal){&marks[1 - i % 2], 1}, true);
+		assert_int_equal(all.count, cases[i / 2].count);
+		free(all.marks);
+		free(one.route);
+		free(other.route);
+	}
+}
+
+/* The event E has a tuple, and F has no schema. */
+#define MARKED(marker)                                                                            \
+	"{'name':'t','events':[{'name':'E','message':'M'},{'name':'F'}],'messages':[{'name':'M'," \
+	"'fields':[{'name':'pair','type':'any','repeated':true,'tuple':[{'type':'string'},"       \
+	"{'type':'any'}]}]}],'personal':[{'subject':'customer'," marker "}]}"
+
+static void a_marker_is_checked_as_it_will_be_stored(void **state)
+{
+	(void)state;
+	assert_non_null(declare(MARKED("'event':'E','field':'pair.1.name','by':'../who'")));
+	assert_null(declare(MARKED("'event':'E','field':'pair.1.name','by':'../../who'")));
+	assert_non_null(declare(MARKED("'event':'F','field':'pay[kind=card].no'")));
+	assert_null(declare(MARKED("'event':'F','field':'[kind=card].no'")));
+}
+
+static void a_route_has_at_most_256_steps(void **state)
+{
+	(void)state;
+	for (int steps = 256; steps <= 257; steps++) {
+		struct pr_buffer text = {0};
+		char type[2048];
+		for (int i = 1; i < steps; i++) {
+			pr_buffer_str(&text, "true,");
+		}
+		snprintf(type, sizeof(type),
+			MARKED("'event':'F','field':'no','route':'[%.*s\\'no\\']'"), (int)text.size,
+			(const char *)text.data);
+		assert_int_equal(declare(type) != NULL, steps == 256);
+		pr_buffer_clear(&text);
+	}
+	assert_non_null(strstr(info.text, "257 steps"));
+}
+
 #define CASE(name) cmocka_unit_test_setup_teardown(name, begin, end)
 
 int main(void)
@@ -390,6 +459,9 @@ int main(void)
 		CASE(only_a_fence_makes_an_example_wait_for_the_catalog),
 		CASE(an_abandoned_reservation_is_freed_but_a_taken_name_is_not),
 		CASE(a_damaged_declaration_is_refused_or_works),
+		CASE(a_newer_marker_replaces_an_older_one_unless_their_routes_are_disjoint),
+		CASE(a_marker_is_checked_as_it_will_be_stored),
+		CASE(a_route_has_at_most_256_steps),
 	};
 	return cmocka_run_group_tests_name("actors/declared", tests, NULL, NULL);
 }
