@@ -64,23 +64,30 @@ static enum ac_task_end tables_store(struct ac_task *task, const char *key, json
 	return ac_change_commit(task);
 }
 
+static const char *tables_position(const struct ac_task *task)
+{
+	return task->position != NULL ? task->position : "";
+}
+
 /* Records why the cluster lacks the tables' history, for the programs that wait for a position. */
 static enum ac_task_end tables_note_gone(struct ac_task *task, const char *why)
 {
 	return tables_store(task, "gone",
-		why[0] == '\0' ? json_null()
-			       : json_pack("{ss ss}", "position",
-					 task->position != NULL ? task->position : "", "why", why));
+		why[0] == '\0'
+			? json_null()
+			: json_pack("{ss ss}", "position", tables_position(task), "why", why));
 }
 
-/* Fails if a worker of another cluster writes the tables. Such a worker removes this note at once.
- * Other workers of this cluster put it back, so one look at the end could miss its removal. */
+/* Fails if a worker of another cluster writes the tables. Such a worker removes this note, or moves
+ * the position if its deliveries keep it too busy for that. Other workers of this cluster put the
+ * note back, so one look at the end could miss its removal. */
 static enum ac_task_end tables_challenge(struct ac_task *task)
 {
 	const char *why = ac_generations_is_foreign(task)
 				  ? tables_foreign(task)
 				  : ac_json_text(tables_session(task, "live"), "gone");
 	const json_t *live = ac_json_child(task->state, "live");
+	const char *position = tables_position(task);
 	if (why[0] == '\0') {
 		return AC_TASK_OK;
 	}
@@ -88,7 +95,12 @@ static enum ac_task_end tables_challenge(struct ac_task *task)
 	for (json_int_t ms = 0; ac_json_child(task->state, "gone") != NULL;
 		ms += CHALLENGE_LOOK_MS) {
 		if (ms >= tables_duration_ms(task, "challengeMs", CHALLENGE_MS)) {
-			return AC_TASK_OK;
+			AC_TASK_TRY(ac_bookkeeping_read(task));
+			if (ac_json_child(task->state, "gone") != NULL &&
+				strcmp(position, tables_position(task)) == 0) {
+				return AC_TASK_OK;
+			}
+			break;
 		}
 		ac_json_put(task->script, "pauseMs", json_integer(CHALLENGE_LOOK_MS));
 		AC_STEP(task, ROWS,

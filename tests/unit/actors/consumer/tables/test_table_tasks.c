@@ -4,6 +4,7 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <string.h>
 
 #include <cmocka.h>
 
@@ -103,9 +104,45 @@ static void refuses_the_results_of_another_replayer_and_too_many_tables(void **s
 	json_decref(request);
 }
 
+/* Returns the error of a take-over whose note nobody removes. The position is `later` from the
+ * first pause on. */
+static json_t *take_over(const char *later)
+{
+	json_t *request = request_of("take-over", "sqlite"), *response;
+	const char *position = "f2.1";
+	json_object_set_new(request, "challengeMs", json_integer(100));
+	while (json_object_get(response = respond(request, RT_OK), "script") != NULL) {
+		if (json_object_get(json_object_get(response, "script"), "pauseMs") != NULL) {
+			position = later;
+		}
+		json_object_set(request, "replayer", json_object_get(response, "replayer"));
+		json_array_append_new(json_object_get(request, "results"),
+			json_pack("{s[[[sss]][[s][s][s][s]]]}", "rows",
+				"{" LIVE ",\"cluster\":\"d\",\"gone\":{}}", "1", "", position,
+				"troupe_positions.name", "troupe_parked.name",
+				"troupe_projections.name"));
+		json_decref(response);
+	}
+	json_t *error = json_incref(json_object_get(response, "error"));
+	json_decref(response);
+	json_decref(request);
+	return error;
+}
+
+static void tables_whose_position_moves_are_not_taken_over(void **state)
+{
+	(void)state;
+	assert_null(take_over("f2.1"));
+	json_t *error = take_over("f2.2");
+	assert_non_null(error);
+	assert_non_null(strstr(json_string_value(error), "another cluster writes"));
+	json_decref(error);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {cmocka_unit_test(every_task_ends_whatever_its_results),
+		cmocka_unit_test(tables_whose_position_moves_are_not_taken_over),
 		cmocka_unit_test(refuses_the_results_of_another_replayer_and_too_many_tables)};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
