@@ -6,6 +6,7 @@
 #include "runtime/base/assert.h"
 #include "runtime/base/container.h"
 #include "sharding/region/region_core.h"
+#include "sharding/transport/transport.h"
 
 #define REMOTE_MAX     65536u
 #define PIECE_BYTES    ((size_t)512 * 1024)
@@ -46,14 +47,14 @@ static rt_err remote_send_piece(const struct remote *remote, const struct pr_ans
 	uint8_t *frame = RT_MUST(malloc(size));
 	frame[0] = SH_FRAME_ANSWERS;
 	pr_answer_put(frame + 1, piece);
-	const rt_err err =
-		wire->send(wire->arg, remote->from, SH_LANE_CALL, rt_bytes_of(frame, size));
+	const rt_err err = wire->send(
+		wire->arg, remote->from, SH_LANE_CALL | SH_LANE_YIELD, rt_bytes_of(frame, size));
 	free(frame);
 	return err;
 }
 
-/* Sends the response from out.offset on, and waits whenever the transport's queue is full. A lost
- * response would look like a turn that hangs its worker. */
+/* Sends the response from out.offset on, and waits whenever the transport's queue is half full.
+ * A lost response would look like a turn that hangs its worker. */
 static void remote_send_pieces(struct rt_thread *thread, struct rt_timer *timer)
 {
 	struct remote *remote = RT_CONTAINER(timer, struct remote, retry);

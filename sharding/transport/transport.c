@@ -520,6 +520,9 @@ rt_err sh_transport_peer(struct sh_transport *transport, uint64_t node, const ch
 static rt_err transport_send(struct sh_transport *transport, uint64_t node, enum sh_lane lane,
 	struct rt_bytes frame, bool compress)
 {
+	const uint64_t limit =
+		transport->options.queue_bytes / ((lane & SH_LANE_YIELD) != 0 ? 2 : 1);
+	lane &= ~SH_LANE_YIELD;
 	if (frame.size == 0 || lane >= SH_LANES) {
 		return RT_E_INVAL;
 	}
@@ -528,7 +531,7 @@ static rt_err transport_send(struct sh_transport *transport, uint64_t node, enum
 	}
 	struct sh_remote *remote = transport_find(transport, node);
 	return remote == NULL ? RT_E_CLOSED
-			      : sh_outbound_send(&remote->outbound[lane], frame, compress);
+			      : sh_outbound_send(&remote->outbound[lane], frame, compress, limit);
 }
 
 rt_err sh_transport_send(

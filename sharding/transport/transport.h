@@ -34,6 +34,10 @@
 #define SH_RETRY_MS    20u /* default initial backoff before a node is dialled again */
 #define SH_RETRY_TIMES 5u  /* the backoff grows to at most this multiple of its initial value */
 
+/* A flag for the lane of a frame whose sender retries after RT_E_FULL. The frame may use only half of
+ * the queue, which leaves the rest to frames that would be lost. */
+#define SH_LANE_YIELD 0x10u
+
 #define SH_STAMP_MAX 319u
 
 struct sh_transport;

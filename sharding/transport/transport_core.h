@@ -286,7 +286,7 @@ void sh_auth_duplicate(const struct sh_inbound *old, const struct sh_handshake *
 
 /* ---- transport_send.c ---- */
 RT_NODISCARD rt_err sh_outbound_send(
-	struct sh_outbound *outbound, struct rt_bytes frame, bool compress);
+	struct sh_outbound *outbound, struct rt_bytes frame, bool compress, uint64_t limit_bytes);
 void sh_outbound_ping(struct sh_outbound *outbound);
 /* Continues writing once the socket is writable again. */
 void sh_outbound_writable(struct sh_outbound *outbound);

@@ -40,12 +40,11 @@ static void queue_link(struct sh_outbound *outbound, struct sh_chunk *chunk)
 
 /* Appends a frame to the queue. `own` is NULL, or a chunk that already holds this large frame. */
 static rt_err queue_put(struct sh_outbound *outbound, struct rt_bytes head, struct rt_bytes frame,
-	struct sh_chunk *own)
+	struct sh_chunk *own, uint64_t limit_bytes)
 {
-	const struct sh_transport *transport = outbound->remote->transport;
 	size_t need = head.size + frame.size;
 	/* One frame always fits, whatever the limit. */
-	if (outbound->queued != 0 && outbound->queued + need > transport->options.queue_bytes) {
+	if (outbound->queued != 0 && outbound->queued + need > limit_bytes) {
 		return RT_E_FULL;
 	}
 	if (own != NULL) {
@@ -212,8 +211,8 @@ static struct rt_bytes outbound_write_head(
 	return rt_bytes_of(out, (size_t)(at - out));
 }
 
-static rt_err outbound_send(
-	struct sh_outbound *outbound, uint32_t version, struct rt_bytes frame, uint32_t flags)
+static rt_err outbound_send(struct sh_outbound *outbound, uint32_t version, struct rt_bytes frame,
+	uint32_t flags, uint64_t limit_bytes)
 {
 	uint8_t bytes[SH_HEAD_MAX];
 	const struct rt_bytes head = outbound_write_head(bytes, version, frame, flags);
@@ -228,7 +227,7 @@ static rt_err outbound_send(
 	uv_mutex_lock(&outbound->lock);
 	/* A node of another version may have replaced the peer meanwhile. */
 	const bool usable = outbound->is_open && outbound->version == version;
-	rt_err err = usable ? queue_put(outbound, head, frame, own) : RT_E_CLOSED;
+	rt_err err = usable ? queue_put(outbound, head, frame, own, limit_bytes) : RT_E_CLOSED;
 	bool start = err == RT_OK && !outbound->sending && flight_load(outbound);
 	if (start) {
 		atomic_fetch_add(&outbound->writers, 1);
@@ -244,16 +243,18 @@ static rt_err outbound_send(
 	return err;
 }
 
-rt_err sh_outbound_send(struct sh_outbound *outbound, struct rt_bytes frame, bool compress)
+rt_err sh_outbound_send(
+	struct sh_outbound *outbound, struct rt_bytes frame, bool compress, uint64_t limit_bytes)
 {
 	const uint32_t version = outbound->version;
 	const struct rt_bytes compressed = compress && version >= SH_VERSION_COMPRESSION
 						   ? sh_compress(frame)
 						   : (struct rt_bytes){0};
 	if (compressed.data == NULL) {
-		return outbound_send(outbound, version, frame, 0);
+		return outbound_send(outbound, version, frame, 0, limit_bytes);
 	}
-	rt_err err = outbound_send(outbound, version, compressed, SH_LENGTH_COMPRESSED);
+	rt_err err =
+		outbound_send(outbound, version, compressed, SH_LENGTH_COMPRESSED, limit_bytes);
 	rt_bytes_free(compressed);
 	return err;
 }

@@ -207,6 +207,28 @@ static void says_full_when_the_peer_does_not_release(void **state)
 	pair_done();
 }
 
+static void frames_that_yield_leave_half_of_the_queue(void **state)
+{
+	(void)state;
+	const size_t size = 64 * 1024;
+	pair_prepare();
+	one.options.queue_bytes = two.options.unreleased_bytes = 16 * size;
+	two.keep = true;
+	bed_start(&one);
+	bed_start(&two);
+	bed_connect(&one, &two);
+	uint64_t sent = 0;
+	while (bed_send(&one, 2, SH_LANE_CALL | SH_LANE_YIELD, sent, size) == RT_OK) {
+		sent++;
+		assert_true(sent < 2000);
+	}
+	assert_true(sent > 0);
+	assert_err(bed_send(&one, 2, SH_LANE_CALL, sent, 7 * size), RT_OK);
+	bed_release_kept(&two);
+	bed_wait_frames(&two, 1, SH_LANE_CALL, sent + 1);
+	pair_done();
+}
+
 static void goes_on_when_the_limit_is_smaller_than_a_frame(void **state)
 {
 	(void)state;
@@ -372,6 +394,7 @@ int main(void)
 		cmocka_unit_test(finds_addresses_of_every_kind),
 		cmocka_unit_test(takes_a_path_where_nobody_listens_any_more),
 		cmocka_unit_test(says_full_when_the_peer_does_not_release),
+		cmocka_unit_test(frames_that_yield_leave_half_of_the_queue),
 		cmocka_unit_test(goes_on_when_the_limit_is_smaller_than_a_frame),
 		cmocka_unit_test(frames_outlive_their_connection_and_their_transport),
 		cmocka_unit_test(frames_outlive_a_transport_that_waited_for_room),
