@@ -126,8 +126,18 @@ void sh_forwards_send_work(struct sh_group *group, struct ac_call *call)
 	}
 }
 
-/* Handles a frame of forwarded calls that could not be sent to `node`. No node has run those calls,
- * so they are queued to be routed again. */
+/* Makes `node` end the sessions that this node forwards, without suspecting their turns. A worker
+ * closes its connection after a failed call, which would otherwise look like a crash. */
+static void forwards_end_sessions(const struct sh_region *region, uint64_t node)
+{
+	static const uint8_t frame[] = {SH_FRAME_STOPPING};
+	const struct sh_wire *wire = region->options.wire;
+	(void)wire->send(wire->arg, node, SH_LANE_CALL, rt_bytes_of(frame, sizeof(frame)));
+}
+
+/* Handles a frame of forwarded calls that could not be sent to `node`, by routing the calls of this
+ * loop iteration again. An earlier, full frame may have delivered some of them. A worker's calls
+ * are not deduplicated, so they fail instead. */
 void sh_forwards_lost(struct sh_region *region, uint64_t node)
 {
 	for (uint32_t i = 0; i < region->forwards.cap; i++) {
@@ -135,7 +145,12 @@ void sh_forwards_lost(struct sh_region *region, uint64_t node)
 		if (slot->call != NULL && slot->flushes == region->forwards.flushes &&
 			slot->node == node) {
 			struct ac_call *call = forwards_take(&region->forwards, i);
-			sh_calls_hold(sh_region_group(region, call->shard), call);
+			if (call->in.kind == TROUPE__KIND__KIND_WORK) {
+				forwards_end_sessions(region, node);
+				forwards_fail_work(region, call, "the call could not be sent");
+			} else {
+				sh_calls_hold(sh_region_group(region, call->shard), call);
+			}
 		}
 	}
 }
