@@ -92,16 +92,9 @@ static enum ac_task_end tables_challenge(struct ac_task *task)
 		return AC_TASK_OK;
 	}
 	AC_TASK_TRY(tables_note_gone(task, why));
-	for (json_int_t ms = 0; ac_json_child(task->state, "gone") != NULL;
+	for (json_int_t ms = 0; ac_json_child(task->state, "gone") != NULL &&
+				ms < tables_duration_ms(task, "challengeMs", CHALLENGE_MS);
 		ms += CHALLENGE_LOOK_MS) {
-		if (ms >= tables_duration_ms(task, "challengeMs", CHALLENGE_MS)) {
-			AC_TASK_TRY(ac_bookkeeping_read(task));
-			if (ac_json_child(task->state, "gone") != NULL &&
-				strcmp(position, tables_position(task)) == 0) {
-				return AC_TASK_OK;
-			}
-			break;
-		}
 		ac_json_put(task->script, "pauseMs", json_integer(CHALLENGE_LOOK_MS));
 		AC_STEP(task, ROWS,
 			"SELECT 1 FROM troupe_projections WHERE name = {'name} AND state = "
@@ -109,6 +102,12 @@ static enum ac_task_end tables_challenge(struct ac_task *task)
 		AC_TASK_TRY(ac_script_run(task));
 		AC_TASK_TRY(
 			ac_script_value(task, 0) == NULL ? ac_bookkeeping_read(task) : AC_TASK_OK);
+	}
+	AC_TASK_TRY(ac_json_child(task->state, "gone") != NULL ? ac_bookkeeping_read(task)
+							       : AC_TASK_OK);
+	if (ac_json_child(task->state, "gone") != NULL &&
+		strcmp(position, tables_position(task)) == 0) {
+		return AC_TASK_OK;
 	}
 	/* The end of a rebuild removes the note too. */
 	if (!json_equal(live, ac_json_child(task->state, "live"))) {
