@@ -82,19 +82,22 @@ void sh_forwards_send(struct sh_group *group, struct ac_call *call, uint64_t nod
 	}
 	uint64_t now = sh_region_now_ms(region);
 	uint64_t deadline = sh_calls_deadline(region, call);
+	/* Take the slot first, because sh_outgoing_alloc may lose a frame, which frees others. */
 	uint32_t place = forwards->free;
+	forwards->free = forwards->slots[place].next_free;
 	struct pr_call copy = call->in;
 	copy.call_id = forwards_id(region, place);
 	copy.timeout_ms = deadline > now ? (uint32_t)(deadline - now) : 1;
 	size_t size = pr_call_size(&copy);
 	uint8_t *at = sh_outgoing_alloc(&region->outgoing, node, SH_OUTGOING_CALLS, size);
 	if (at == NULL) {
+		forwards->slots[place].next_free = forwards->free;
+		forwards->free = place;
 		sh_calls_hold(group, call);
 		return;
 	}
 	pr_call_put(at, &copy);
 	struct sh_forward *slot = &forwards->slots[place];
-	forwards->free = slot->next_free;
 	slot->call = call;
 	slot->node = node;
 	slot->expires_ms = deadline + GRACE_MS;

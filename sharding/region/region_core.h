@@ -100,7 +100,7 @@ static inline void sh_forwards_flushed(struct sh_forwards *forwards)
 	forwards->flushes++;
 }
 /* Puts the calls that were forwarded to the node in this loop turn back among those that wait for a
- * leader, because their frame could not be sent. */
+ * leader, because their frame could not be sent. A worker's calls fail instead. */
 void sh_forwards_lost(struct sh_region *region, uint64_t node);
 void sh_forwards_answers(struct sh_region *region, uint64_t from, struct rt_bytes answers);
 /* Gives up the calls forwarded to a node that became unreachable: reads are retried, commands end

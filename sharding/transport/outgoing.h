@@ -42,7 +42,7 @@ enum sh_frame_kind {
 	SH_FRAME_SCRUB, /* a request for a hash, or its response (scrub_compare.c) */
 	/* how far the sender's store has advanced, for detecting old copies of it (copies.h) */
 	SH_FRAME_STAMP,
-	SH_FRAME_STOPPING,   /* the sender forwards no more calls of workers; it has no body */
+	SH_FRAME_STOPPING,   /* ends the workers' sessions that the sender forwards; no body */
 	SH_FRAME_REPAIR = 20 /* a request for records of a log, or its response (repair.c) */
 };
 
