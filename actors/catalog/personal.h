@@ -60,6 +60,11 @@ bool ac_registry_has_sender_kind(const struct ac_registry *registry, struct rt_b
  * or tuple becomes a plain path and a route, which are allocated in `arena`. */
 RT_NODISCARD rt_err ac_personal_check(
 	Troupe__Work__Type *type, struct rt_arena *arena, struct rt_errinfo *info);
+/* Checks one of the type's markers against the releases that declared the fields of the marker's
+ * version, which a release that only upcasts that version does not. Returns RT_E_INVAL if there are
+ * such releases and the marker fits none of them. */
+RT_NODISCARD rt_err ac_personal_check_stored(const struct ac_registry *registry,
+	const struct ac_type *type, const Troupe__Work__Personal *mark, struct rt_errinfo *info);
 
 /* Removes the first component from a path such as "lines.note", and returns it. */
 static inline struct rt_bytes ac_path_take(struct rt_bytes *path)

@@ -2,6 +2,7 @@
  * make an erasure silently miss data. */
 
 #include "actors/catalog/personal.h"
+#include "actors/catalog/releases.h"
 #include "actors/catalog/schema_core.h"
 #include "proto/metadata.h"
 #include "runtime/base/assert.h"
@@ -291,16 +292,9 @@ static struct ac_form personal_event_form(
 		.index = shape != NULL ? ac_declared_shape(type, shape->name) : 0};
 }
 
-static bool personal_has_by(const Troupe__Work__Type *type, const struct personal_leaf *leaf)
+static bool personal_has_top_id(const Troupe__Work__Type *type, const char *by)
 {
-	const char *by = leaf->by.name;
-	bool found = leaf->has_id || (leaf->form.kind == AC_FORM_ANY && leaf->shape == NULL);
-	if (leaf->by.place == AC_BY_LEVEL) {
-		return leaf->has_id || leaf->is_undeclared;
-	}
-	if (leaf->by.place == AC_BY_NEAREST && ac_shape_field(leaf->shape, by) != NULL) {
-		return personal_is_id(type, ac_shape_field(leaf->shape, by));
-	}
+	bool found = false;
 	for (size_t i = 0; !found && i < type->n_events; i++) {
 		for (uint32_t version = type->events[i]->version;
 			!found && version >= type->events[i]->version - type->events[i]->n_older;
@@ -312,6 +306,19 @@ static bool personal_has_by(const Troupe__Work__Type *type, const struct persona
 		}
 	}
 	return found;
+}
+
+static bool personal_has_by(const Troupe__Work__Type *type, const struct personal_leaf *leaf)
+{
+	const char *by = leaf->by.name;
+	if (leaf->by.place == AC_BY_LEVEL) {
+		return leaf->has_id || leaf->is_undeclared;
+	}
+	if (leaf->by.place == AC_BY_NEAREST && ac_shape_field(leaf->shape, by) != NULL) {
+		return personal_is_id(type, ac_shape_field(leaf->shape, by));
+	}
+	return leaf->has_id || (leaf->form.kind == AC_FORM_ANY && leaf->shape == NULL) ||
+	       personal_has_top_id(type, by);
 }
 
 static rt_err personal_check_names(const Troupe__Work__Personal *mark, struct rt_errinfo *info)
@@ -475,4 +482,82 @@ rt_err ac_personal_check(Troupe__Work__Type *type, struct rt_arena *arena, struc
 		RT_TRY(personal_check_versions(type, type->events[i], info));
 	}
 	return RT_OK;
+}
+
+/* ---- older versions of events ---- */
+
+/* Checks a marker of `type` against `event`, the form that some release gave the marker's version. */
+static rt_err personal_check_form(const struct ac_type *type, const Troupe__Work__Personal *mark,
+	struct ac_form event, struct rt_errinfo *info)
+{
+	const Troupe__Work__Type *declared = ac_type_declaration(type);
+	const int index = ac_type_event(type, rt_bytes_str(mark->event));
+	const Troupe__Work__Shape *current = ac_schema_shape(
+		declared, AC_MESSAGE_EVENT, index, declared->events[index]->version);
+	struct personal_leaf leaf = {.by = ac_mark_by(mark)};
+	Troupe__Work__Personal copy = *mark;
+	struct rt_arena arena;
+	rt_arena_init(&arena, 0, 0);
+	const bool found = personal_resolve(event, &copy, &arena, &leaf);
+	json_decref(leaf.route);
+	rt_arena_done(&arena);
+	/* The id may be in an event that was added later. But a name that the current version of
+	 * this event has is taken for the new name of a stored field. */
+	if (found && (mark->by[0] == '\0' || personal_has_by(event.type, &leaf) ||
+			     (leaf.by.place != AC_BY_LEVEL &&
+				     ac_shape_field(current, leaf.by.name) == NULL &&
+				     personal_has_top_id(declared, leaf.by.name)))) {
+		return RT_OK;
+	}
+	const Troupe__Work__Shape *shape = event.type->messages[event.index];
+	const char *member = mark->route + strcspn(mark->route, "{");
+	struct pr_buffer text = {0};
+	pr_buffer_printf(&text, "version %u of %s lacks ", mark->version, mark->event);
+	if (found) {
+		pr_buffer_printf(&text, "the id \"%.64s\" of ", mark->by);
+	}
+	pr_buffer_printf(&text, "the personal field \"%.80s\"", mark->field);
+	if (member[0] != '\0') {
+		pr_buffer_printf(&text, " in the member %.*s}", (int)strcspn(member, "}"), member);
+	}
+	pr_buffer_str(&text, ", so an erasure is not complete; deploy a marker with the stored "
+			     "names. That version has the fields");
+	for (size_t i = 0; i < shape->n_fields; i++) {
+		pr_buffer_printf(&text, "%s %s", i > 0 ? "," : "", shape->fields[i]->name);
+	}
+	(void)rt_errinfo_set(
+		info, RT_E_INVAL, "%s: %.*s", declared->name, (int)text.size, text.data);
+	pr_buffer_clear(&text);
+	return RT_E_INVAL;
+}
+
+rt_err ac_personal_check_stored(const struct ac_registry *registry, const struct ac_type *type,
+	const Troupe__Work__Personal *mark, struct rt_errinfo *info)
+{
+	const Troupe__Work__Type *declared = ac_type_declaration(type);
+	rt_err err = RT_OK;
+	if (declared == NULL || mark->field[0] == '\0' || ac_mark_is_of_metadata(mark)) {
+		return RT_OK;
+	}
+	/* Dropped releases count too, because their events are still stored. */
+	for (const struct ac_release *release =
+			ac_release_newest(registry, rt_bytes_str(declared->name));
+		release != NULL; release = release->older) {
+		const Troupe__Work__Type *writer = ac_type_declaration(release->type);
+		const int index = ac_type_event(release->type, rt_bytes_str(mark->event));
+		if (index < 0 || writer->protobuf != declared->protobuf) {
+			continue;
+		}
+		const struct ac_form event =
+			personal_event_form(writer, (size_t)index, mark->version);
+		struct rt_errinfo older;
+		/* A release that wrote this version without a schema may have stored any field. */
+		if (event.kind == AC_FORM_ANY ? writer->events[index]->version == mark->version
+					      : personal_check_form(type, mark, event,
+							err == RT_OK ? info : &older) == RT_OK) {
+			return RT_OK;
+		}
+		err = event.kind == AC_FORM_ANY ? err : RT_E_INVAL;
+	}
+	return err;
 }

@@ -4,6 +4,7 @@
 #include "actors/access/access.h"
 #include "actors/call/operations.h"
 #include "actors/catalog/features.h"
+#include "actors/catalog/releases.h"
 #include "actors/sweep/marks.h"
 #include "actors/system/progress.h"
 #include "proto/json_value.h"
@@ -165,6 +166,35 @@ static bool requests_check_subjects(const struct ac_registry *registry,
 	pr_buffer_clear(&kinds);
 	ac_marks_done(&marks);
 	return good;
+}
+
+static bool requests_erases_kind(const Troupe__Sweeps__Start *start, const char *wanted)
+{
+	struct rt_bytes kind, id;
+	bool erases = false;
+	for (size_t i = 0; !erases && i < start->n_subjects; i++) {
+		erases = ac_subject_split(start->subjects[i], &kind, &id) &&
+			 rt_bytes_is(kind, wanted);
+	}
+	return erases;
+}
+
+rt_err ac_rewrite_check_marks(const struct ac_registry *registry,
+	const Troupe__Sweeps__Start *start, struct rt_errinfo *info)
+{
+	const struct ac_type *type;
+	for (uint32_t i = 0; (type = ac_registry_known_at(registry, i)) != NULL; i++) {
+		const struct ac_personal personal = ac_type_personal(type);
+		for (size_t k = 0; k < personal.count; k++) {
+			if (!ac_release_all_dropped(registry, type) &&
+				requests_erases_kind(start, personal.marks[k]->subject) &&
+				ac_personal_check_stored(registry, type, personal.marks[k], info) !=
+					RT_OK) {
+				return RT_E_INVAL;
+			}
+		}
+	}
+	return RT_OK;
 }
 
 /* An object can be between the event and the field's own only if the path has three parts. */

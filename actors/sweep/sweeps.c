@@ -13,6 +13,7 @@
 #include "actors/call/operations.h"
 #include "actors/catalog/features.h"
 #include "actors/sweep/freed.h"
+#include "actors/sweep/requests.h"
 #include "actors/sweep/retention.h"
 #include "actors/sweep/rewrites.h"
 #include "actors/system/consumer_table.pb-c.h"
@@ -138,6 +139,13 @@ static void run_conclude(struct run *run, rt_err result)
 	if (!run->request->dry_run && !ac_sweep_is_for_sagas(run->request)) {
 		sweeps->shards[run->shard->index].missed[run->request->n_owners > 0] =
 			result != RT_OK ? 1 : run->plan.counts.spared;
+	}
+	/* A wrong marker concerns all shards alike, so only the first reports it. */
+	struct rt_errinfo info;
+	if (run->shard->index == 0 && run->request->n_subjects > 0 &&
+		ac_rewrite_check_marks(run->plan.registry, run->request, &info) != RT_OK) {
+		run->plan.counts.spared++;
+		memcpy(run->plan.spared_why, info.text, sizeof(info.text));
 	}
 	run_list_entities(run);
 	run->result = result;

@@ -458,6 +458,44 @@ class OnOneNode(unittest.TestCase):
         self.assertNotIn("secret", self.call("events", "till/ann").out)
         self.assertEqual(self.kept("till/ann"), "v-note shop-note")
 
+    def test_an_erasure_is_not_complete_while_a_marker_does_not_fit_an_older_version(self):
+        mail = make_dataclass("Mail", [("kind", Literal["Mail"]), ("address", str)])
+        phone = make_dataclass("Phone", [("kind", Literal["Phone"]), ("number", str)])
+        first = make_dataclass("First", [("who", str), ("surname", str), ("contact", Union[mail, phone])])
+        event(name="Registered")(first)
+
+        def card(made):
+            class Card(Aggregate):
+                @command
+                def register(self) -> made:
+                    return made("ann", "secret", mail("Mail", "secret"))
+
+                def evolve(self, event: made) -> None:
+                    pass
+            return Card
+
+        def release(name="surname", kind="Mail", by="who"):
+            second = make_dataclass("Second", [("user", str), ("name", Annotated[str, Personal("user", by="user")])])
+            marks = dict.fromkeys([name, f"contact[kind={kind}].address"], Personal("user", by=by))
+            event(name="Registered", version=2, upcast={1: lambda old: {"user": old["who"], "name": old["surname"]}},
+                  personal={1: marks})(second)
+            return self.worker(card(second))
+
+        self.start(types=[Order])
+        self.place("o", "42")
+        with self.worker(old := card(first)):
+            self.client.send("c", old.register())
+        for slip, said in [({"by": "user"}, 'the id "user"'), ({"name": "name"}, 'personal field "name"'),
+                           ({"kind": "mail"}, '"contact.address" in the member {"kind":"mail"}')]:
+            with release(**slip):
+                for result in self.call("erase", "user/ann", "--find"), self.erase("user/ann", code=REFUSED):
+                    self.assertRegex(result.err, "card: .*version 1 of Registered.* fields who, surname, contact")
+                    self.assertEqual(result.err.count(said), 1, result.err)
+        self.erase("customer/42")
+        with release():
+            self.erase("user/ann")
+        self.assertNotIn("secret", self.call("events", "card/c").out)
+
     def test_the_node_rejects_marks_that_do_not_fit(self):
         @dataclass
         class Misspelt:
