@@ -11,10 +11,20 @@
 #define IS_OLD            " = ANY (" KEPT("old", "oid") ")"
 #define SEARCH(path)      "SELECT set_config('search_path', " path ", true)"
 #define LIVE_PATH         "current_setting('troupe.path')"
-/* The names in `tables`, and the relations of the shadow. `live` is NULL for one that is missing. */
-#define LISTED                                                                                     \
-	" FROM (SELECT DISTINCT quote_ident(t) AS name, to_regclass(quote_ident(t))::oid AS live " \
-	"FROM unnest(ARRAY[{listed}]::text[]) t) listed"
+/* The names in `tables`, and the relations of the shadow. `live` is NULL for one that is missing. A
+ * dot follows the name of a schema, unless a table has the dot in its own name. */
+#define LISTED                                                                               \
+	" FROM (SELECT DISTINCT name, has_schema, to_regclass(name)::oid AS live "           \
+	"FROM unnest(ARRAY[{listed}]::text[]) t, strpos(t, '.') dot, "                       \
+	"LATERAL (SELECT dot > 1 AND to_regclass(quote_ident(t)) IS NULL AS has_schema) s, " \
+	"LATERAL (SELECT CASE WHEN has_schema THEN quote_ident(left(t, dot - 1)) || '.' || " \
+	"quote_ident(substr(t, dot + 1)) ELSE quote_ident(t) END AS name) n) listed"
+/* Whether the relation `c` is the live table that a name in `tables` means without the shadow. */
+#define IS_LISTED                                                                    \
+	"coalesce(relname = ANY (ARRAY[{listed}]::text[]) AND c.oid = (SELECT live " \
+	"FROM unnest(current_schemas(false)) WITH ORDINALITY p (s, n), "             \
+	"to_regclass(quote_ident(s) || '.' || quote_ident(relname)) live "           \
+	"WHERE s <> '{place}' AND live IS NOT NULL ORDER BY n LIMIT 1), false)"
 #define RELATIONS                                                                               \
 	" FROM (SELECT oid AS new, quote_ident(relname) AS name, relkind, "                     \
 	"to_regclass(quote_ident(relname))::oid AS live "                                       \
@@ -53,21 +63,23 @@
 	"FROM (SELECT row_number() OVER () AS n, " statement " AS sql" from                       \
 	") parts HAVING count(*) > 0"
 
+/* ac_generations_fall_back stops the rebuild if the reason mentions `tables`. So the reason does that
+ * only for a table that is not listed, and such a table comes first. */
 static void postgres_shadow_add_stray_check(
 	struct ac_task *task, const char *list, const char *who, bool counts_reads)
 {
 	AC_STEP_IN(task, list, UNFIT,
 		"SELECT {'1} || ' uses ' || coalesce(c.oid::regclass::text, 'a table that it "
 		"drops') || "
-		"', which has a schema in its name or is not in ' || {'setup} || ' or ' || "
-		"{'tables} "
+		"', which has a schema in its name' || CASE WHEN " IS_LISTED " THEN '' "
+		"ELSE ' or is not in ' || {'setup} || ' or ' || {'tables} END "
 		"FROM pg_locks l LEFT JOIN pg_class c ON c.oid = relation WHERE pid = "
 		"pg_backend_pid() AND locktype = 'relation' "
 		"AND (c.oid IS NULL OR c.relkind IN ('r', 'p', 'f') AND relpersistence <> 't' "
 		"AND relnamespace NOT IN ('{place}'::regnamespace, 'pg_catalog'::regnamespace) "
 		"AND relname NOT IN ('troupe_positions', 'troupe_parked', 'troupe_projections') "
 		"AND (mode IN ('RowExclusiveLock', 'AccessExclusiveLock') OR {2} AND "
-		"to_regclass('{place}.' || quote_ident(relname)) IS NOT NULL))",
+		"to_regclass('{place}.' || quote_ident(relname)) IS NOT NULL)) ORDER BY " IS_LISTED,
 		AC_TEXT(task, who), counts_reads ? "true" : "false");
 }
 
@@ -123,10 +135,12 @@ static enum ac_task_end postgres_shadow_try_create(struct ac_task *task, bool se
 	AC_STEP(task, PLAIN, SEARCH(LIVE_PATH));
 	postgres_shadow_add_stray_check(task, "steps", "{setup}", false);
 	ac_task_define(task, "migrated",
-		AC_TEXT(task, LISTED " WHERE to_regclass('{place}.' || name) IS NULL"));
+		AC_TEXT(task, LISTED " WHERE CASE WHEN has_schema THEN true ELSE "
+				     "to_regclass('{place}.' || name) IS NULL END"));
 	AC_STEP(task, FAILED,
 		"SELECT {'tables} || ' names ' || name || ', which does not exist; run the "
 		"migrations first'{migrated} AND live IS NULL");
+	AC_STEP(task, UNFIT, "SELECT name || ' has a schema in its name'{migrated} AND has_schema");
 	AC_STEP(task, PLAIN, KEEP("old", "SELECT live{migrated}"));
 	postgres_shadow_add_plain_check(task, KEPT("old", "oid"));
 	AC_STEP(task, PLAIN, KEEP("keys", ADD_KEY KEYS " AND conrelid" IS_OLD));

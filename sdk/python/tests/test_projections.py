@@ -431,6 +431,26 @@ class WithPostgres(WithSqlite, ProjectedToPostgres):
     async def test_names_with_a_schema_rebuild_in_place(self) -> None:
         await self.rebuilds_in_place("has a schema in its name", insert="INSERT INTO public.seen VALUES ({n}, 1)")
 
+    async def test_a_listed_table_that_is_written_with_its_schema_rebuilds_in_place(self) -> None:
+        self.sql(SEEN)
+        await self.rebuilds_in_place("has a schema in its name", insert="INSERT INTO public.seen VALUES ({n}, 1)",
+                                     setup=(), reset=(), tables="seen")
+
+    async def test_a_table_that_is_listed_with_its_schema_rebuilds_in_place(self) -> None:
+        self.sql(SEEN)
+        await self.rebuilds_in_place("has a schema in its name", setup=(), reset=(), tables="public.seen")
+
+    async def test_a_namesake_in_another_schema_is_never_written_twice(self) -> None:
+        self.sql(SEEN, "CREATE SCHEMA other", "CREATE TABLE other.seen (n INTEGER)")
+        old, new = (self.seen(version, lambda n, db: db.execute("INSERT INTO other.seen VALUES (1)"), setup=(),
+                              reset=(), tables="seen", insert="INSERT INTO public.seen VALUES ({n}, 1)")
+                    for version in (1, 2))
+        async with await self.work(old):
+            await old.reached(await self.add(1), 60)
+        await self.work(new)
+        self.assertIn("other.seen", await self.logged("add it to `tables`"))
+        self.assertEqual(self.sql("SELECT n FROM other.seen"), [1])
+
     async def test_a_function_that_commits_rebuilds_in_place(self) -> None:
         await self.rebuilds_in_place("commits", then=lambda n, db: db.connection.commit())
 
