@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """troupe import, as someone who moves a history into a cluster uses it (docs/import.md)."""
+import contextlib
 import csv
 import gzip
 import io
@@ -12,7 +13,7 @@ import sys
 import tempfile
 import time
 import unittest
-from dataclasses import dataclass
+from dataclasses import dataclass, make_dataclass
 from datetime import datetime, timezone
 from typing import Literal
 
@@ -24,7 +25,7 @@ from node import Node, let_the_clock_move, troupe, trouped, until  # noqa: E402
 from people import Person  # noqa: E402
 from postgres import Postgres  # noqa: E402
 from safe import SafeNode, wire  # noqa: E402
-from troupe import Aggregate, Send, Stored, command, event, process  # noqa: E402
+from troupe import Aggregate, Send, Stored, Worker, command, event, process  # noqa: E402
 from troupe.testing import TestNode  # noqa: E402
 
 THEN = 1_600_000_000_000  # 2020-09-13T12:26:40Z
@@ -377,6 +378,28 @@ class InWorkers(unittest.TestCase):
         result = run_troupe(*words, url=node.url, **options)
         self.assertEqual(result.code, code, result.out + result.err)
         return result
+
+    def test_a_refusal_names_the_release_if_there_are_several(self):
+        def release(*fields):
+            paid = make_dataclass("Paid", [("cents", int), *fields])
+
+            class Shop(Aggregate):
+                @command
+                def pay(self) -> paid:
+                    return paid(1)
+
+                def evolve(self, event: paid) -> None:
+                    pass
+            return Shop
+
+        node = self.start(Person)
+        for shop in release(), release(("tip", int, 0)):
+            with contextlib.ExitStack() as stack:
+                node._start_worker(Worker(shop, nodes=node.url), stack)
+                node.client.send("s", shop.pay())
+                line = {"type": "shop", "id": "t", "seq": 1, "event": "Paid", "data": {"cents": "5"}, "timeMs": THEN}
+                said = self.call(node, "import", code=USAGE, stdin=as_json([line])).err
+        self.assertRegex(said, "field cents: .*against release 2 of shop.*`troupe release drop`")
 
     def test_events_are_checked_against_the_workers_types(self):
         node = self.start(Till, Person, receipts)

@@ -190,6 +190,30 @@ static rt_err types_get(struct tr_types *types, struct rt_bytes name, struct imp
 					 : "names of types are in lower case");
 }
 
+/* Adds to the error in `info` which release has rejected the event, if the type has had others. After
+ * a rollback, that release need not be the one that runs. */
+static rt_err types_name_release(
+	struct tr_types *types, const struct ac_type *type, struct rt_errinfo *info)
+{
+	if (!types->has_catalog) {
+		types->has_catalog = true;
+		(void)ac_catalog_fetch(types->registry, types->client);
+	}
+	const struct rt_errinfo cause = *info;
+	const char *name = ac_type_declaration(type)->name;
+	/* types_fetch gets the shown release without the details that identify it. */
+	const struct ac_type *listed =
+		ac_release_of(type) != NULL
+			? type
+			: ac_registry_known(types->registry, rt_bytes_str(name));
+	const uint32_t number = listed != NULL ? ac_release_number(listed) : 0;
+	return number <= 1 ? RT_E_INVAL
+			   : rt_errinfo_set(info, RT_E_INVAL,
+				     "%s (checked against release %u of %s; if that was rolled "
+				     "back, see `troupe release drop`)",
+				     cause.text, number, name);
+}
+
 static rt_err types_fail_name(
 	const struct ac_type *type, struct rt_bytes name, struct rt_errinfo *info)
 {
@@ -370,7 +394,8 @@ static rt_err types_encode_json(struct tr_types *types, struct import_type *know
 			event->version, RT_BYTES_ARG(event->manifest));
 	}
 	if (declaring != NULL && !ac_schema_fits(declaring, &message, &why)) {
-		return types_fail_fields(event, &why, info);
+		(void)types_fail_fields(event, &why, info);
+		return types_name_release(types, declaring, info);
 	}
 	/* Stored JSON must be one line. In valid JSON, any control character is whitespace. */
 	uint8_t *line = RT_MUST(rt_arena_alloc(&types->arena, event->payload.size));
@@ -397,9 +422,11 @@ rt_err tr_types_encode(struct tr_types *types, struct pr_event *event, struct rt
 	const Troupe__Work__Type *declared = ac_type_declaration(known->type);
 	const int index = ac_type_event(known->type, event->manifest);
 	if (index < 0) {
-		return types_fail_name(known->type, event->manifest, info);
+		(void)types_fail_name(known->type, event->manifest, info);
 	}
-	RT_TRY(types_check_version(declared->events[index], event, info));
+	if (index < 0 || types_check_version(declared->events[index], event, info) != RT_OK) {
+		return types_name_release(types, known->type, info);
+	}
 	if ((declared->protobuf ? types_encode_protobuf(types, known->type, event, info)
 				: types_encode_json(types, known, event, info)) != RT_OK) {
 		return rt_errinfo_wrap(info, RT_E_INVAL, "data");
