@@ -106,7 +106,12 @@ static enum tr_exit replicas_report(const struct replicas *replicas)
 	for (size_t i = 0; i < replicas->topology.member_count; i++) {
 		const struct node_sweeps *node = &replicas->nodes[i];
 		const struct tr_member *member = &replicas->topology.members[i];
-		if (node->silent) {
+		if (node->silent && member->reachable) {
+			code = TR_FAIL(TR_UNAVAILABLE,
+				"%s did not respond; it keeps the data if it is down. The cluster "
+				"still hears it, so check that this command can reach %s",
+				tr_table_member(member).text, member->rpc);
+		} else if (node->silent) {
 			code = TR_FAIL(TR_UNAVAILABLE,
 				"%s did not respond; it keeps the data until it is back",
 				tr_table_member(member).text);
