@@ -501,15 +501,20 @@ static rt_err personal_check_form(const struct ac_type *type, const Troupe__Work
 	const bool found = personal_resolve(event, &copy, &arena, &leaf);
 	json_decref(leaf.route);
 	rt_arena_done(&arena);
-	/* The id may be in an event that was added later. But a name that the current version of
-	 * this event has is taken for the new name of a stored field. */
+	/* The id may be in an event that was added later. But a plain name that the current version
+	 * of this event has may be the new name of a stored id. */
+	bool is_renamed = false;
+	const Troupe__Work__Shape *shape = event.type->messages[event.index];
+	for (size_t i = 0; leaf.by.place == AC_BY_NEAREST && i < shape->n_fields; i++) {
+		is_renamed |= ac_shape_field(current, leaf.by.name) != NULL &&
+			      ac_shape_field(current, shape->fields[i]->name) == NULL &&
+			      personal_is_id(event.type, shape->fields[i]);
+	}
 	if (found && (mark->by[0] == '\0' || personal_has_by(event.type, &leaf) ||
-			     (leaf.by.place != AC_BY_LEVEL &&
-				     ac_shape_field(current, leaf.by.name) == NULL &&
+			     (leaf.by.place != AC_BY_LEVEL && !is_renamed &&
 				     personal_has_top_id(declared, leaf.by.name)))) {
 		return RT_OK;
 	}
-	const Troupe__Work__Shape *shape = event.type->messages[event.index];
 	const char *member = mark->route + strcspn(mark->route, "{");
 	struct pr_buffer text = {0};
 	pr_buffer_printf(&text, "version %u of %s lacks ", mark->version, mark->event);
