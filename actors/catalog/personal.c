@@ -82,6 +82,24 @@ static bool personal_is_same_field(
 		       !personal_routes_are_disjoint(one->route, other->route));
 }
 
+const Troupe__Work__Personal *ac_personal_find_conflict(
+	struct ac_personal all, const Troupe__Work__Personal *mark)
+{
+	const Troupe__Work__Personal *conflict = NULL;
+	for (size_t i = 0; i < all.count && !ac_mark_is_ended(mark); i++) {
+		const Troupe__Work__Personal *other = all.marks[i];
+		if (ac_mark_is_ended(other) || !personal_is_same_field(mark, other)) {
+			continue;
+		}
+		if (strcmp(other->subject, mark->subject) == 0 &&
+			strcmp(other->by, mark->by) == 0) {
+			return NULL;
+		}
+		conflict = other;
+	}
+	return conflict;
+}
+
 void ac_personal_merge(struct ac_personal *all, struct ac_personal older, bool can_end)
 {
 	const size_t newer = all->count;

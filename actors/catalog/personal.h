@@ -33,6 +33,10 @@ static inline bool ac_mark_is_of_metadata(const Troupe__Work__Personal *mark)
 	return strcmp(mark->event, TROUPE_PERSONAL_METADATA) == 0;
 }
 
+/* Returns a marker that gives the field of `mark` to another person, unless one agrees with it. */
+const Troupe__Work__Personal *ac_personal_find_conflict(
+	struct ac_personal all, const Troupe__Work__Personal *mark);
+
 /* A marker's `by`, which says where the person's id is. */
 struct ac_by {
 	const char *name; /* without its prefix; empty for the entity's id */

@@ -245,6 +245,21 @@ class OnOneNode(unittest.TestCase):
         self.erase("user/ann", "user/bob")
         self.assertEqual((self.kept("gift/own"), self.kept("gift/other")), ("", ""))
 
+    def test_an_erasure_does_not_guess_whether_a_newer_release_was_rolled_back(self):
+        self.start(types=[])
+        with self.worker(older := gifts("$.who")):
+            self.client.send("g", older.send("ann", ["bob"]))
+        with self.worker(gifts("who")):
+            self.client.state("gift", "g")
+        self.enterContext(self.worker(older))
+        until(self, lambda: "marker is ambiguous" not in run_troupe(
+            "erase", "user/ann", "--dry-run", url=self.node.url).err)  # The older release is shown again.
+        self.assertRegex(self.call("erase", "user/ann", "--why", "test", code=2).err,
+                         "releases 1 and 2 of gift give the field to.* to different people.* release drop gift")
+        self.call("release", "drop", "gift", "2")
+        self.erase("user/ann")
+        self.assertEqual(self.kept("gift/g"), "")
+
     def test_the_keys_of_a_map_do_not_stand_for_an_id(self):
         noted = make_dataclass("Noted", [("who", str),
                                          ("notes", dict[str, Annotated[str, Personal("user", by="./who")]])])
@@ -492,6 +507,8 @@ class OnOneNode(unittest.TestCase):
                     self.assertRegex(result.err, "card: .*version 1 of Registered.* fields who, surname, contact")
                     self.assertEqual(result.err.count(said), 1, result.err)
         self.erase("customer/42")
+        with release(by="$.user"):  # as if version 1 had had no id
+            self.erase("user/ann")
         with release():
             self.erase("user/ann")
         self.assertNotIn("secret", self.call("events", "card/c").out)
