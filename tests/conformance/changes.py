@@ -118,7 +118,7 @@ CHANGES = [
     process("steps-concurrent", "right", "right|halted", "Reserve|Charge"),
     process("step-payload-changed", "right|halted", "right|halted", "Charge", charge_offsets=(0, 1), halt_cure="back"),
     process("step-parameter-added", "right|waits", "right", "currency", halt_cure="depot"),
-    process("step-parameter-used", "waits", "right", "fee|field 3", steps=AUDITED, halt_cure="depot"),
+    process("step-parameter-used", "waits", "right|waits", "fee|field 3", steps=AUDITED, halt_cure="depot"),
     process("recorded-step-added", "right|halted", "right|halted", "authorize|Audit", steps=AUDITED, records_step=True),
     process("recorded-step-renamed", "halted", "halted", "authorize|approve", steps=(AUDITED[1], AUDITED[1]),
             records_step=True, halt_cure="back"),

@@ -277,6 +277,10 @@ class Deploy:
         return cell.outcome != "right" and self._change.halt_cure != "next"
 
     def _cure_halt(self, old: Release, new: Release) -> None:
+        if self._change.halt_cure == "depot" and new is self._before:
+            self._start(old)
+            self._drain(lambda findings: None)
+            return
         if self._change.halt_cure == "depot":
             self._depot_release = new
             self._depot.pop().terminate(self._setup.seconds)
@@ -364,6 +368,8 @@ class Deploy:
                 return Cell("halted", f"{state}: {error}")
             # After the cure, `error` is still the last error, and a depot that restarts may stall the consumer.
             lacks_cure = self._change.halt_cure == "depot" and self._depot_release is self._before
+            # A rollback kills the last worker that can read a new parameter, perhaps while such a command is pending.
+            lacks_cure |= self._change.halt_cure == "depot" and bool(self.cells) and "no worker of ledger" in error
             if state == "stalled" and self._names_cause(error) and lacks_cure:
                 return Cell("waits", f"{state}: {error}")
             if int(consumer.get("parked", 0)) == len(findings) and not self.cells:
