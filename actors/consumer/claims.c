@@ -295,7 +295,7 @@ uint32_t ac_claims_record(struct ac_consumer *consumer, const Troupe__Consumers_
 	/* The rebuild's tables have become the live ones, so clear `rebuilding` for good. */
 	if (entry->rebuilding && !join->rebuilding &&
 		(join->problem[0] == '\0' || join->outdated)) {
-		entry->rebuilding = false;
+		entry->rebuilding = consumer->projection.is_aborted = false;
 		consumer->dirty = true;
 		/* The rebuild has overcome its last error, unless the feed still stops it. */
 		if (consumer->stream.gone == NULL && !consumer->stream.has_missed) {
@@ -530,9 +530,11 @@ static bool claims_is_in_use(const struct ac_consumer *consumer)
 }
 
 /* Returns true if the projection `idle`, which has no workers, is superseded by `other`. Within one
- * database, the live tables supersede earlier tables and an abandoned rebuild. Tables in another
- * database do so only if they were registered after the workers of `idle` had gone, because a
- * projection may serve several databases at once on purpose. */
+ * database, the live tables supersede earlier live tables. Only a later generation supersedes a
+ * rebuild: until then its tables exist, or are just being swapped in, and the entry tells which
+ * erasures they may have missed. Tables in another database supersede `idle` only if they were
+ * registered after its workers had gone, because a projection may serve several databases at once
+ * on purpose. */
 static bool claims_replaces(const struct ac_consumer *other, const struct ac_consumer *idle)
 {
 	if (!other->entry->projection || !claims_is_in_use(other) || ac_consumer_is_outlet(other) ||
@@ -547,7 +549,8 @@ static bool claims_replaces(const struct ac_consumer *other, const struct ac_con
 		       other->entry->generation > idle->entry->generation;
 	}
 	if (strcmp(other->entry->database, idle->entry->database) == 0) {
-		return idle->entry->rebuilding || !other->entry->rebuilding;
+		return idle->entry->rebuilding ? other->entry->generation > idle->entry->generation
+					       : !other->entry->rebuilding;
 	}
 	return other->created > idle->heard;
 }
@@ -563,7 +566,8 @@ void ac_claims_forget_replaced(struct ac_consumer *consumer)
 	TAILQ_FOREACH (other, &consumer->host->consumers, in_host) {
 		/* An entry without a database was only a placeholder for workers that could not
 		 * reach their database. */
-		if (consumer->entry->database[0] == '\0' || claims_replaces(other, consumer)) {
+		if (consumer->entry->database[0] == '\0' || consumer->projection.is_aborted ||
+			claims_replaces(other, consumer)) {
 			ac_claims_remove(consumer);
 			return;
 		}

@@ -246,6 +246,7 @@ struct ac_consumer {
 		/* While a delivery is built: the shards of a rebuild whose `stored` offsets the
 		 * delivery must not pass, or NULL (see ac_rebuild_ceiling). */
 		const struct ac_consumer_shard *ceiling;
+		bool is_aborted; /* a worker has reported that this rebuild's tables are gone */
 		/* Used by rebuild.c. */
 		bool holds_live; /* the live tables get only what this rebuild has committed */
 		bool caught_up;

@@ -473,6 +473,27 @@ bool ac_consumer_action(struct ac_consumer_waiter *waiter)
 	return session == NULL;
 }
 
+/* Lets the registry forget the rebuilds in the worker's database, if `result` says that the database
+ * has none any more. */
+static void operator_note_abort(
+	const struct ac_consumer_session *session, const Troupe__Consumers__Result *result)
+{
+	const Troupe__Consumers__Ask *ask = session->action->message;
+	struct ac_consumer *consumer;
+	if (result == NULL || strcmp(ask->verb, "abort") != 0 ||
+		(result->status != TROUPE__CONSUMERS__STATUS__STATUS_DONE &&
+			strstr(result->error, "is not being rebuilt") == NULL)) {
+		return;
+	}
+	TAILQ_FOREACH (consumer, &session->consumer->host->consumers, in_host) {
+		if (consumer->entry->rebuilding &&
+			ac_claims_is_of(consumer, session->consumer->entry)) {
+			consumer->projection.is_aborted = true;
+			ac_claims_forget_replaced(consumer);
+		}
+	}
+}
+
 void ac_consumer_action_end(
 	struct ac_consumer_session *session, const Troupe__Consumers__Result *result)
 {
@@ -481,6 +502,7 @@ void ac_consumer_action_end(
 		(result != NULL && result->status == TROUPE__CONSUMERS__STATUS__STATUS_RETRYING)) {
 		return;
 	}
+	operator_note_abort(session, result);
 	if (result != NULL && result->status == TROUPE__CONSUMERS__STATUS__STATUS_DONE) {
 		Troupe__Consumers__Listing listing = TROUPE__CONSUMERS__LISTING__INIT;
 		listing.reply = result->reply;

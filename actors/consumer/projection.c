@@ -86,6 +86,9 @@ static void projection_note_beginning(struct ac_consumer *consumer, const char *
 	if (position[0] == '\0' && ac_consumer_is_listed(consumer)) {
 		ac_stream_accept_removals(consumer);
 		ac_scope_reset(consumer);
+		if (consumer->entry->created_ms == 1) {
+			consumer->entry->created_ms = consumer->entry->since_ms;
+		}
 	} else if (position[0] != '\0' && !ac_consumer_is_listed(consumer)) {
 		consumer->entry->created_ms = consumer->entry->since_ms = 1;
 	}

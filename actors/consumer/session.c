@@ -254,9 +254,13 @@ static bool join_is_positioned(struct ac_consumer *consumer, struct ac_consumer_
 		!consumer->positioned && consumer->start == NULL && consumer->stream.gone == NULL;
 	if ((waiter->stage == 1 || unplaced) && join->problem[0] == '\0' && !join->outdated) {
 		consumer->parked = join->parked;
+		consumer->projection.is_aborted = false;
 		if (unplaced || !join_has_writer(consumer) || consumer->stream.gone != NULL) {
 			ac_consumer_projection_set_position(consumer, join, join->position);
 		}
+	} else if (unplaced && !ac_consumer_is_listed(consumer) && join->database[0] != '\0') {
+		/* This worker reports no position, so the tables may have rows of any age. */
+		consumer->entry->created_ms = consumer->entry->since_ms = 1;
 	}
 	waiter->stage = 2;
 	return consumer->start == NULL;

@@ -544,6 +544,23 @@ class Claims(OneNode):
         until(self, lambda: [(one["generation"], one["rebuilding"], one["state"]) for one in self.listed("totals")]
               == [(2, False, "outdated")])
 
+    def test_a_rebuild_keeps_its_age_while_its_worker_rejoins_after_the_swap(self):
+        old = self.projector(Database())
+        rebuild = self.projector(Database(), generation=2, version=2, rebuilding=True)
+        created_ms = self.listed("totals")[1]["created_ms"]
+        rebuild.report(leave=True)
+        # An entry without a database goes when the node next looks for replaced tables.
+        self.projector(Database(""), name="probe", problem="no database").report(leave=True)
+        until(self, lambda: self.listed("probe") == [])
+        self.projector(Database(), generation=2, outdated=True, problem="version 2 is live", replaces=old.session)
+        self.assertEqual(self.listed("totals")[-1]["created_ms"], created_ms)
+
+    def test_tables_whose_position_is_not_known_are_not_taken_for_new(self):
+        self.projector(Database(), problem="the database is locked")
+        self.assertEqual(int(self.listed("totals")[0]["created_ms"]), 1)
+        self.projector(Database())
+        self.assertGreater(int(self.listed("totals")[0]["created_ms"]), 1)
+
     def test_what_is_wrong_with_a_join_is_named(self):
         for field, value in [("types", ["Account"]), ("types", ["t%d" % n for n in range(17)]), ("lease_ms", 5),
                              ("tag", "t" * 201), ("database", "d" * 129)]:
