@@ -29,8 +29,8 @@ from node import Node, trouped, until  # noqa: E402
 from receiver import Receiver  # noqa: E402
 from removing import places_in, rows  # noqa: E402
 from safe import SafeNode  # noqa: E402
-from troupe import (Aggregate, Changed, Client, Error, Gone, Personal, Worker, command, event, process,  # noqa: E402
-                    subscription)
+from troupe import (Aggregate, Changed, Client, Error, Gone, Personal, Stored, Worker, command, event,  # noqa: E402
+                    process, projection, subscription)
 from troupe._model import MODELS  # noqa: E402
 from troupe.testing import TestNode, given, project  # noqa: E402
 
@@ -375,6 +375,33 @@ class OnOneNode(unittest.TestCase):
         self.call("process", "resume", "courier")
         until(self, lambda: run_troupe("erase", "customer/42", "--why", "x", url=self.node.url).code == DONE)
         self.assertEqual(seen, ["Elm Street 1"])
+
+    def test_an_unfinished_rebuild_is_listed_until_it_is_aborted(self):
+        path = lambda: os.path.join(self.directory, "db")  # noqa: E731
+        status = lambda: self.call("projection", "status", "parcels", "--json").answer  # noqa: E731
+        written = threading.Event()
+
+        @projection(Order, connect=lambda: sqlite3.connect(path()), name="parcels", version=2,
+                    setup="CREATE TABLE parcels (address TEXT)", reset="DROP TABLE parcels")
+        def second(event: Stored[customers.Placed], db) -> None:
+            if event.id == "b":
+                raise ValueError("the rebuild stays here")
+            db.execute("INSERT INTO parcels VALUES (?)", (event.data.address,))
+            written.set()
+
+        self.start(lambda: customers.parcels(path()))
+        self.place("a", "42")
+        self.place("b", "43")
+        self.node.wait_until_idle()
+        with self.worker(second):
+            until(self, written.is_set)
+        until(self, lambda: (status()["rebuild"] or {}).get("state") == "no worker")
+        self.assertRegex(self.erase("customer/42", code=REFUSED).err,
+                         "parcels may still have .* unfinished rebuild.*troupe projection abort parcels")
+        self.assertIn("unfinished rebuild", self.call("sweep", "status").out)
+        self.call("projection", "abort", "parcels")
+        until(self, lambda: not status()["rebuilding"])
+        self.erase("customer/42")
 
     def test_projections_are_told_or_listed_until_they_are_rebuilt(self):
         view = lambda name: os.path.join(self.directory, name)  # noqa: E731

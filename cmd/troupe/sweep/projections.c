@@ -163,6 +163,30 @@ static json_t *projection_judge(struct projections_check *check, const json_t *p
 				 what, name);
 }
 
+/* Like projection_judge, for the new tables of a worker's unfinished rebuild. Other rebuilds report
+ * no `createdMs`. */
+static json_t *projection_judge_rebuild(struct projections_check *check, const json_t *projection,
+	const Troupe__Sweeps__Removal *removal)
+{
+	const json_t *rebuild = json_object_get(projection, "rebuild");
+	const char *state = cmd_text_of(rebuild, "state");
+	if (json_object_get(rebuild, "createdMs") == NULL ||
+		cmd_count_of(rebuild, "createdMs") > removal->time_ms ||
+		!projection_follows(rebuild, removal->type)) {
+		return NULL;
+	}
+	const bool is_told = cmd_flag_of(rebuild, removal->changed ? "changes" : "forgets");
+	if (is_told && (check->patched == NULL || !projection_is_behind(rebuild, check->patched))) {
+		return NULL;
+	}
+	check->is_behind = check->is_behind || (is_told && strcmp(state, "running") == 0);
+	return json_sprintf(
+		"may still have %s of the type %s in an unfinished rebuild, whose state is \"%s\"; "
+		"let a worker of its version finish it, or run `troupe projection abort %s`",
+		removal->changed ? "erased or redacted values" : "deleted entities", removal->type,
+		state, RT_SHELL_QUOTE(cmd_text_of(projection, "name")));
+}
+
 /* Adds a problem to `found`, and takes ownership of `problem`. Every node reports the projections
  * that run in workers, so another node's report of a projection that is already in `found` is
  * skipped. */
@@ -192,10 +216,15 @@ static json_t *projections_judge(struct projections_check *check, const json_t *
 		json_t *problem = NULL;
 		for (size_t k = 0; problem == NULL && k < check->removals->n_removals; k++) {
 			const Troupe__Sweeps__Removal *removal = check->removals->removals[k];
-			if ((removal->changed || check->patched == NULL ||
-				    check->patched->has_deleted) &&
-				projection_follows(projection, removal->type)) {
+			if (!removal->changed && check->patched != NULL &&
+				!check->patched->has_deleted) {
+				continue;
+			}
+			if (projection_follows(projection, removal->type)) {
 				problem = projection_judge(check, projection, removal);
+			}
+			if (problem == NULL) {
+				problem = projection_judge_rebuild(check, projection, removal);
 			}
 		}
 		if (problem != NULL) {

@@ -244,13 +244,15 @@ static json_t *listing_generation(const json_t *list, const json_t *like, bool r
 
 static json_t *listing_rebuild(const json_t *builder)
 {
+	static const char *const same[] = {PR_FIELD(generation), PR_FIELD(state), PR_FIELD(done),
+		PR_FIELD(error), PR_FIELD(createdMs), PR_FIELD(types), PR_FIELD(forgets),
+		PR_FIELD(changes), PR_FIELD(position), PR_FIELD(shardCount)};
 	json_t *rebuild = RT_MUST(json_object());
-	listing_copy(rebuild, PR_FIELD(generation), builder, PR_FIELD(generation));
-	listing_copy(rebuild, PR_FIELD(state), builder, PR_FIELD(state));
-	listing_copy(rebuild, PR_FIELD(done), builder, PR_FIELD(done));
+	for (size_t i = 0; i < sizeof(same) / sizeof(same[0]); i++) {
+		listing_copy(rebuild, same[i], builder, same[i]);
+	}
 	listing_copy(rebuild, PR_FIELD(left), builder, PR_FIELD(lagEvents));
 	listing_copy(rebuild, PR_FIELD(applied), builder, PR_FIELD(done));
-	listing_copy(rebuild, PR_FIELD(error), builder, PR_FIELD(error));
 	return rebuild;
 }
 
