@@ -411,6 +411,8 @@ class Options(unittest.TestCase):
             answer = client.send_batch([t.view("account_list", "accounts")])[0]
             self.assertEqual((answer.code, answer.error), (
                 t.UNAVAILABLE, "this node has the write role only; use a node with the view role"))
+            self.assertIn('no worker has the projection "typo"',
+                          run_troupe("projection", "abort", "typo", url=node.url).err)
             self.assertNotIn("projections", client.status())
             self.assertFalse(os.path.exists(os.path.join(node.data, "views")))
 

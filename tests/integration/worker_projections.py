@@ -9,9 +9,11 @@ import tarfile
 import tempfile
 import unittest
 from pathlib import Path
+from unittest import mock
 
 from cli import run_troupe
 from node import ROOT, Node, until
+from safe import SafeNode
 
 # Each takes: the projection's name, what it writes into its rows, its version, and "rebuild" or a position to wait for.
 PROGRAMS = {"py": """
@@ -106,6 +108,14 @@ class Packages(unittest.TestCase):
 
     def test_typescript_and_then_python_do(self) -> None:
         self.one_database("js", "py")
+
+    def test_a_token_that_is_too_narrow_is_not_blamed_on_old_nodes(self) -> None:
+        self.node = self.enterContext(SafeNode(tls=False))
+        with mock.patch.dict(os.environ, TROUPE_TOKEN=self.node.token("narrow", "status")):
+            for worker in [self.start("new", language, "of_" + language, "one", "1") for language in PROGRAMS]:
+                self.assertNotEqual(worker.wait(60), 0)
+        self.logged("lacks the permission")
+        self.assertNotIn("upgrade the nodes", (self.home / "log").read_text())
 
     def upgrade(self, language: str, refusal: str) -> None:
         self.start("old", language, "rows", "old", "1")

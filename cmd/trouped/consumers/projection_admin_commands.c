@@ -13,8 +13,9 @@
 
 /* The timeout for listing the consumers. After it the cached list is used, so that views can be
  * operated without a quorum. */
-#define LIST_MS 1000u
-#define VERB_MS 60000u /* the timeout of a call without a deadline */
+#define LIST_MS  1000u
+#define RETRY_MS 100u
+#define VERB_MS  60000u /* the timeout of a call without a deadline */
 
 static const struct verb {
 	const char *name;
@@ -208,7 +209,13 @@ enum td_served td_consumers_serve(void *arg, struct ac_call *call, bool late)
 	} else if (verbs_is_for_workers(consumers, name)) {
 		verbs_for_workers(consumers, name, args, call);
 	} else if (consumers->options.views == NULL) {
-		td_consumers_fail_without_views(call);
+		ac_call_fail_retry(call, TROUPE__CODE__CODE_UNAVAILABLE, RETRY_MS,
+			"no worker has the projection \"%.200s\" (see troupe projection list); if "
+			"it "
+			"runs in nodes, use a node with the view role: this node has the write "
+			"role only",
+			name != NULL ? name : "");
+		call->out.lasting = true;
 	} else if (call->operation == AC_OP_PROJECTION_REMOVE && name != NULL &&
 		   verbs_views_have(consumers, name)) {
 		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,

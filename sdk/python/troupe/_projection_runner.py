@@ -241,7 +241,8 @@ class ProjectionRunner:
         try:
             return dict(json.loads(_checked(await self.member.client._calls.call(wire.CLUSTER, body, 10)).payload))
         except (BadRequest, NotFound, TooLarge, Forbidden, Unauthenticated) as error:
-            raise _Declined(f"{error}; if a node is older than this package, upgrade the nodes first") from None
+            advice = "; the node is older than this package, so upgrade the nodes first"
+            raise _Declined(f"{error}{advice}" if '"tables" is not known' in str(error) else str(error)) from None
 
     async def _run_script(self, script: Json) -> Json:
         await asyncio.sleep(script.get("pauseMs", 0) / 1000)

@@ -241,7 +241,8 @@ export class Runner {
       return JSON.parse(payload.toString()) as Done;
     } catch (error) {
       if (!isDenial(error) && ![BadRequest, NotFound, TooLarge].some((kind) => error instanceof kind)) throw error;
-      throw new Declined(`${textOf(error)}; if a node is older than this package, upgrade the nodes first`);
+      const [text, advice] = [textOf(error), "; the node is older than this package, so upgrade the nodes first"];
+      throw new Declined(text.includes('"tables" is not known') ? text + advice : text);
     }
   }
 

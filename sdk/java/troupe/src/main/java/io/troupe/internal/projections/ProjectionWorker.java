@@ -105,7 +105,8 @@ public final class ProjectionWorker extends Follower {
         Answer answer = submit(task(request)).join();
         if (answer.code().isDenied()
                 || Set.of(Code.BAD_REQUEST, Code.NOT_FOUND, Code.TOO_LARGE).contains(answer.code())) {
-            throw new TaskFailed(answer.error() + "; if a node is older than this package, upgrade the nodes first");
+            String advice = "; the node is older than this package, so upgrade the nodes first";
+            throw new TaskFailed(answer.error() + (answer.error().contains("\"tables\" is not known") ? advice : ""));
         }
         return Json.parse(answer.checked().payload());
     }
