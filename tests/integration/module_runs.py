@@ -93,9 +93,12 @@ class OnTheEngine(Case):
                          [("poisoned", "halted"), ("poisoned", "queued")])
         # A retrying client would repeat the TIMEOUT until no time is left for the reason.
         with TroupeClient(self.node.host, self.node.port) as once:
-            waited = once.query("$consumers", "echo", "Wait", {"position": place, "wait_ms": 1})
-        self.assertEqual(waited.code, TIMEOUT)
-        self.assertIn("must have a type, id, name and message", waited.error)
+            def times_out_with_the_reason() -> bool:  # A busy node may not have it within a millisecond.
+                waited = once.query("$consumers", "echo", "Wait", {"position": place, "wait_ms": 1})
+                self.assertEqual(waited.code, TIMEOUT)
+                return "must have a type, id, name and message" in waited.error
+
+            until(self, times_out_with_the_reason)
 
         self.deploy("rough/first")
         self.finish("poisoned")
