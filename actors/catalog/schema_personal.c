@@ -525,7 +525,7 @@ static rt_err personal_check_form(const struct ac_type *type, const Troupe__Work
 	if (member[0] != '\0') {
 		pr_buffer_printf(&text, " in the member %.*s}", (int)strcspn(member, "}"), member);
 	}
-	pr_buffer_str(&text, ", so an erasure is not complete; deploy a marker with the stored "
+	pr_buffer_str(&text, ", so an erasure may leave values; deploy a marker with the stored "
 			     "names. That version has the fields");
 	for (size_t i = 0; i < shape->n_fields; i++) {
 		pr_buffer_printf(&text, "%s %s", i > 0 ? "," : "", shape->fields[i]->name);

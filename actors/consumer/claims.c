@@ -516,6 +516,35 @@ struct ac_consumer *ac_claims_admit(struct ac_consumers *host, const char *name,
 	return found;
 }
 
+void ac_claims_note_unfinished(const struct ac_consumer *live, uint32_t generation)
+{
+	const struct ac_consumer *other;
+	if (generation == 0 || live->entry->subscription != NULL) {
+		return;
+	}
+	TAILQ_FOREACH (other, &live->host->consumers, in_host) {
+		if (ac_claims_is_of(other, live->entry) && other->entry->generation >= generation) {
+			return;
+		}
+	}
+	const struct usage usage = claims_usage(live->host, live->entry->by, NULL);
+	if (claims_are_full(&usage) || claims_fill_share(&usage)) {
+		return;
+	}
+	Troupe__Consumer__Registration key = TROUPE__CONSUMER__REGISTRATION__INIT;
+	key.name = live->entry->name;
+	key.by = live->entry->by;
+	key.runner = live->entry->runner;
+	key.database = live->entry->database;
+	key.projection = key.rebuilding = true;
+	key.generation = generation;
+	key.created_ms = key.since_ms = 1; /* Its tables may have rows of any age. */
+	struct ac_consumer *rebuild = ac_consumer_new(live->host, pr_copy(&key.base, NULL));
+	claims_inherit(rebuild);
+	rebuild->dirty = true;
+	ac_consumers_wake(live->host);
+}
+
 /* ---- removing projections whose tables were replaced ---- */
 
 /* Returns true if a worker uses the projection's tables. A worker whose session is `outdated`

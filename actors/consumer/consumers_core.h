@@ -106,6 +106,9 @@ const Troupe__Consumer__Release *ac_claims_current(const struct ac_consumer *con
 /* Returns true if the consumer has the key's name, kind and database, in any generation. */
 bool ac_claims_is_of(const struct ac_consumer *consumer, const Troupe__Consumer__Registration *key);
 void ac_claims_remove(struct ac_consumer *consumer);
+/* Registers a rebuild that a worker of `live` has found in its database, unless that generation or a
+ * later one is known. */
+void ac_claims_note_unfinished(const struct ac_consumer *live, uint32_t generation);
 /* Removes a projection that has no workers, if another generation or database has replaced it. */
 void ac_claims_forget_replaced(struct ac_consumer *consumer);
 

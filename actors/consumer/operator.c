@@ -74,6 +74,21 @@ bool ac_consumer_resume(struct ac_consumer_waiter *waiter)
 	return operator_set_paused(waiter, false);
 }
 
+/* Returns a session that keeps the consumer from being removed, or NULL. An unfinished rebuild stays
+ * as long as its database has workers, because erasures must know of its tables. */
+static const struct ac_consumer_session *operator_find_user(const struct ac_consumer *consumer)
+{
+	const struct ac_consumer *other;
+	TAILQ_FOREACH (other, &consumer->host->consumers, in_host) {
+		if (other->session_count > 0 &&
+			(other == consumer || (consumer->entry->rebuilding &&
+						      ac_claims_is_of(other, consumer->entry)))) {
+			return TAILQ_FIRST(&other->sessions);
+		}
+	}
+	return NULL;
+}
+
 bool ac_consumer_remove(struct ac_consumer_waiter *waiter)
 {
 	const struct ac_consumer_session *session = NULL;
@@ -90,11 +105,12 @@ bool ac_consumer_remove(struct ac_consumer_waiter *waiter)
 		while (ac_consumer_is_outlet(consumer) && consumer->session_count > 0) {
 			ac_consumer_session_end(TAILQ_FIRST(&consumer->sessions), NULL);
 		}
-		if (consumer->session_count == 0) {
+		const struct ac_consumer_session *user = operator_find_user(consumer);
+		if (user == NULL) {
 			ac_claims_remove(consumer);
 			removed = true;
 		} else {
-			session = TAILQ_FIRST(&consumer->sessions);
+			session = user;
 		}
 	}
 	if (removed) {

@@ -386,6 +386,7 @@ bool ac_consumer_join(struct ac_consumer_waiter *waiter)
 		join_reply_for_engines(consumer, waiter, release);
 		return true;
 	}
+	ac_claims_note_unfinished(consumer, join->unfinished);
 	join_reply_with_session(consumer, waiter, release);
 	return true;
 }

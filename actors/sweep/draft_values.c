@@ -153,57 +153,52 @@ static const struct ac_subject *draft_find_entity_owner(struct ac_draft *draft, 
 										   : NULL;
 }
 
-struct draft_claim {
-	const struct ac_subject *owner; /* NULL if the value's owner is not being erased */
-	struct ac_nearby_owner nearby;
-	/* The marker has two readings, and only one of them gives the value to `owner`. */
-	bool is_ambiguous;
-};
-
-static struct draft_claim draft_find_owner(
-	struct ac_draft *draft, size_t mark_index, const struct ac_value *value)
+static void draft_warn_of_ambiguity(
+	struct ac_draft *draft, const Troupe__Work__Personal *mark, struct ac_nearby_owner nearby)
 {
-	const Troupe__Work__Personal *mark = draft->personal.marks[mark_index];
-	struct draft_owner *named = &draft->owners[mark_index];
-	struct draft_claim claim = {0};
-	if (mark->by[0] != '\0') {
-		claim.nearby = ac_subjects_find_nearby(&draft->plan->subjects, mark, value);
-		claim.owner = claim.nearby.owner;
-	}
-	if (claim.nearby.kind == AC_NEARBY_CERTAIN) {
-		return claim;
-	}
-	const struct ac_subject *of_entity = draft_find_entity_owner(draft, mark_index);
-	if (claim.nearby.kind != AC_NEARBY_NONE) {
-		named->is_unconfirmed = named->is_unconfirmed || !named->known;
-		claim.is_ambiguous = named->known && (claim.owner == NULL) != (of_entity == NULL);
-	}
-	claim.owner = claim.owner != NULL ? claim.owner : of_entity;
-	return claim;
-}
-
-static rt_err draft_fail_ambiguous(const struct draft_visit *visit, struct ac_nearby_owner nearby)
-{
-	const char *by = visit->mark->by;
+	const bool is_key = nearby.kind == AC_NEARBY_KEY;
 	struct pr_buffer nearer = {0};
-	if (nearby.kind == AC_NEARBY_KEY) {
+	if (is_key) {
 		pr_buffer_str(&nearer, "a path without \"*\"");
 	} else {
 		pr_buffer_str(&nearer, nearby.level == 0 ? "by \"./" : "by \"");
 		for (uint32_t i = 0; i < nearby.level; i++) {
 			pr_buffer_str(&nearer, "../");
 		}
-		pr_buffer_printf(&nearer, "%.64s\"", by);
+		pr_buffer_printf(&nearer, "%.64s\"", mark->by);
 	}
-	const rt_err err = rt_errinfo_set(visit->info, RT_E_INVAL,
-		"its marker is ambiguous: \"%.64s\" names one person in an object around the "
-		"field, "
-		"and another at the top of an event; deploy the marker with %.*s for the first, or "
-		"by "
-		"\"$.%.64s\" for the second",
-		by, (int)nearer.size, nearer.data, by);
+	ac_plan_warn(draft->plan,
+		"%s: the marker of %.64s.%.80s is ambiguous: \"%.64s\" names one person in an "
+		"object "
+		"around the field, and another at the top of an event. An erasure takes the %s; "
+		"deploy the marker with %.*s for the first, or by \"$.%.64s\" for the second",
+		ac_type_aggregate(draft->type)->name, mark->event, mark->field, mark->by,
+		is_key ? "first" : "second", (int)nearer.size, nearer.data, mark->by);
 	pr_buffer_clear(&nearer);
-	return err;
+}
+
+/* Returns the value's owner, or NULL if that person is not being erased. A marker with two readings
+ * keeps the one that programs before 0.23.0 were written for. */
+static const struct ac_subject *draft_find_owner(
+	struct ac_draft *draft, size_t mark_index, const struct ac_value *value)
+{
+	const Troupe__Work__Personal *mark = draft->personal.marks[mark_index];
+	struct draft_owner *named = &draft->owners[mark_index];
+	const struct ac_nearby_owner nearby =
+		mark->by[0] != '\0' ? ac_subjects_find_nearby(&draft->plan->subjects, mark, value)
+				    : (struct ac_nearby_owner){0};
+	if (nearby.kind == AC_NEARBY_CERTAIN) {
+		return nearby.owner;
+	}
+	const struct ac_subject *of_entity = draft_find_entity_owner(draft, mark_index);
+	if (nearby.kind == AC_NEARBY_NONE) {
+		return of_entity;
+	}
+	named->is_unconfirmed = named->is_unconfirmed || !named->known;
+	if (named->known && (nearby.owner == NULL) != (of_entity == NULL)) {
+		draft_warn_of_ambiguity(draft, mark, nearby);
+	}
+	return named->known && nearby.kind == AC_NEARBY_BETWEEN ? of_entity : nearby.owner;
 }
 
 static void draft_note_subject(
@@ -229,11 +224,9 @@ static void draft_note_field(struct ac_draft *draft, const Troupe__Work__Persona
 static void draft_erase_value(void *arg, const struct ac_value *value)
 {
 	struct draft_visit *visit = arg;
-	const struct draft_claim claim = draft_find_owner(visit->draft, visit->mark_index, value);
-	/* Ambiguity matters only if the value would change. The error discards the whole draft. */
-	if (claim.owner != NULL && draft_replace(visit, value)) {
-		draft_note_subject(visit->draft, visit->mark, claim.owner);
-		visit->err = claim.is_ambiguous ? draft_fail_ambiguous(visit, claim.nearby) : RT_OK;
+	const struct ac_subject *owner = draft_find_owner(visit->draft, visit->mark_index, value);
+	if (owner != NULL && draft_replace(visit, value)) {
+		draft_note_subject(visit->draft, visit->mark, owner);
 	}
 }
 
@@ -266,7 +259,7 @@ void ac_draft_erase_metadata(struct ac_draft *draft, const struct ps_record *rec
 			k++) {
 			const struct ac_subject *owner =
 				rt_bytes_is(draft->metadata.keys[k], mark->field)
-					? draft_find_owner(draft, i, &key).owner
+					? draft_find_owner(draft, i, &key)
 					: NULL;
 			if (owner != NULL && draft_replace_metadata(draft, k)) {
 				draft_note_subject(draft, mark, owner);
@@ -336,7 +329,7 @@ void ac_draft_note_expired(struct ac_draft *draft)
  * in events before the first such id, as in an anonymous shopping cart, belong to the first person
  * named. Returns RT_E_AGAIN if that person is being erased: the history must then be read again
  * from its start, to erase those values too. The same holds for any first person if earlier values
- * had an id nearer to them, since their marker may now be ambiguous. */
+ * had an id nearer to them, since the id at the top now counts instead. */
 static rt_err draft_note_owners(struct ac_draft *draft, struct ac_fields message)
 {
 	bool again = false;

@@ -64,6 +64,20 @@ void ac_plan_spare(struct ac_plan *plan, struct rt_bytes pid, const char *format
 	va_end(arguments);
 }
 
+void ac_plan_warn(struct ac_plan *plan, const char *format, ...)
+{
+	const size_t used = strlen(plan->warnings);
+	char line[RT_ERRINFO_TEXT];
+	va_list arguments;
+	va_start(arguments, format);
+	vsnprintf(line, sizeof(line), format, arguments);
+	va_end(arguments);
+	if (used + strlen(line) + 1 < sizeof(plan->warnings) &&
+		strstr(plan->warnings, line) == NULL) {
+		(void)snprintf(plan->warnings + used, sizeof(plan->warnings) - used, "%s\n", line);
+	}
+}
+
 bool ac_plan_ends_history(const struct ac_plan *plan, struct rt_bytes pid)
 {
 	const struct ac_plan_entity *entity = ps_pid_table_find(&plan->entities, pid);

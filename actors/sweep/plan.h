@@ -128,6 +128,7 @@ struct ac_plan {
 	struct ac_replaced replaced;
 	Troupe__Sweeps__Counts counts;
 	char spared_why[RT_ERRINFO_TEXT];
+	char warnings[8 * RT_ERRINFO_TEXT]; /* see ac_plan_warn */
 	bool frees_ids; /* the sweep removes a tombstone, so an id can be reused */
 	/* a packed SweepRange (list of what to remove) for the caller to take and free; or empty */
 	struct rt_bytes packed;
@@ -169,6 +170,9 @@ bool ac_plan_ends_history(const struct ac_plan *plan, struct rt_bytes pid);
  * the reason; only the first reason is kept for the sweep's report. */
 void ac_plan_spare(struct ac_plan *plan, struct rt_bytes pid, const char *format, ...)
 	__attribute__((format(printf, 3, 4)));
+/* Adds a line to plan->warnings, unless it is there already or does not fit. */
+void ac_plan_warn(struct ac_plan *plan, const char *format, ...)
+	__attribute__((format(printf, 2, 3)));
 
 /* ---- for survey.c and describe.c ---- */
 

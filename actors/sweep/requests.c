@@ -4,7 +4,6 @@
 #include "actors/access/access.h"
 #include "actors/call/operations.h"
 #include "actors/catalog/features.h"
-#include "actors/catalog/releases.h"
 #include "actors/sweep/marks.h"
 #include "actors/system/progress.h"
 #include "proto/json_value.h"
@@ -168,68 +167,6 @@ static bool requests_check_subjects(const struct ac_registry *registry,
 	return good;
 }
 
-static bool requests_erases_kind(const Troupe__Sweeps__Start *start, const char *wanted)
-{
-	struct rt_bytes kind, id;
-	bool erases = false;
-	for (size_t i = 0; !erases && i < start->n_subjects; i++) {
-		erases = ac_subject_split(start->subjects[i], &kind, &id) &&
-			 rt_bytes_is(kind, wanted);
-	}
-	return erases;
-}
-
-rt_err ac_rewrite_check_marks(const struct ac_registry *registry,
-	const Troupe__Sweeps__Start *start, struct rt_errinfo *info)
-{
-	const struct ac_type *type;
-	for (uint32_t i = 0; (type = ac_registry_known_at(registry, i)) != NULL; i++) {
-		const struct ac_personal personal = ac_type_personal(type);
-		for (size_t k = 0; k < personal.count; k++) {
-			if (!ac_release_all_dropped(registry, type) &&
-				requests_erases_kind(start, personal.marks[k]->subject) &&
-				ac_personal_check_stored(registry, type, personal.marks[k], info) !=
-					RT_OK) {
-				return RT_E_INVAL;
-			}
-		}
-	}
-	return RT_OK;
-}
-
-/* Fails the call if a release that is newer than the shown one gives a field to another person.
- * It was rolled back once, but may be running again, so neither marker is sure to be meant. */
-static bool requests_check_conflicts(const struct ac_registry *registry,
-	const struct ac_type *shown, const Troupe__Sweeps__Start *start, struct ac_call *call)
-{
-	const char *name = ac_type_aggregate(shown)->name;
-	const struct ac_personal own = ac_type_personal(shown);
-	const struct ac_release *until = ac_release_of(shown);
-	if (until == NULL || until->dropped) {
-		return true;
-	}
-	for (const struct ac_release *newer = ac_release_newest(registry, rt_bytes_str(name));
-		newer != NULL && newer != until; newer = newer->older) {
-		for (size_t i = 0; !newer->dropped && i < own.count; i++) {
-			const Troupe__Work__Personal *mark = own.marks[i];
-			const Troupe__Work__Personal *conflict =
-				ac_personal_find_conflict(ac_type_personal(newer->type), mark);
-			if (conflict != NULL &&
-				(requests_erases_kind(start, mark->subject) ||
-					requests_erases_kind(start, conflict->subject))) {
-				ac_call_fail(call, BAD,
-					"releases %u and %u of %s give the field %.80s of %s to "
-					"different people, and the newer one may have been rolled "
-					"back; end the wrong one with `troupe release drop %s N`",
-					ac_release_number(shown), ac_release_number(newer->type),
-					name, mark->field, mark->event, name);
-				return false;
-			}
-		}
-	}
-	return true;
-}
-
 /* An object can be between the event and the field's own only if the path has three parts. */
 static bool requests_is_exact(const Troupe__Work__Personal *mark)
 {
@@ -276,13 +213,7 @@ bool ac_rewrite_check(const struct ac_registry *registry, const Troupe__Sweeps__
 {
 	const Troupe__Sweeps__Redaction *redaction = start->redaction;
 	if (redaction == NULL) {
-		const struct ac_type *each;
-		bool good = requests_check_subjects(registry, start, call);
-		for (uint32_t i = 0; good && (each = ac_registry_known_at(registry, i)) != NULL;
-			i++) {
-			good = requests_check_conflicts(registry, each, start, call);
-		}
-		return good;
+		return requests_check_subjects(registry, start, call);
 	}
 	const struct rt_bytes type = rt_bytes_str(redaction->type);
 	if (!requests_is_users_type(type) || ac_registry_known(registry, type) == NULL) {

@@ -12,8 +12,8 @@
 
 #include "actors/call/operations.h"
 #include "actors/catalog/features.h"
+#include "actors/sweep/doubts.h"
 #include "actors/sweep/freed.h"
-#include "actors/sweep/requests.h"
 #include "actors/sweep/retention.h"
 #include "actors/sweep/rewrites.h"
 #include "actors/system/consumer_table.pb-c.h"
@@ -140,12 +140,11 @@ static void run_conclude(struct run *run, rt_err result)
 		sweeps->shards[run->shard->index].missed[run->request->n_owners > 0] =
 			result != RT_OK ? 1 : run->plan.counts.spared;
 	}
-	/* A wrong marker concerns all shards alike, so only the first reports it. */
-	struct rt_errinfo info;
-	if (run->shard->index == 0 && run->request->n_subjects > 0 &&
-		ac_rewrite_check_marks(run->plan.registry, run->request, &info) != RT_OK) {
-		run->plan.counts.spared++;
-		memcpy(run->plan.spared_why, info.text, sizeof(info.text));
+	ac_doubts_add(&run->plan);
+	for (const char *line = run->plan.warnings; line[0] != '\0' && !run->request->dry_run;
+		line += strcspn(line, "\n") + 1) {
+		rt_log(RT_LOG_WARN, "sweep", "shard %u: %.*s", run->shard->index,
+			(int)strcspn(line, "\n"), line);
 	}
 	run_list_entities(run);
 	run->result = result;
@@ -485,6 +484,7 @@ static void sweeps_report(struct run *run, const struct ac_shard *shard, struct 
 		report.sweep = run->end;
 		report.counts = &run->plan.counts;
 		report.spared_why = run->plan.spared_why;
+		report.warnings = run->plan.warnings;
 		report.partial = run->plan.is_partial;
 		report.patched = run->plan.patched;
 		report.named = (ProtobufCBinaryData){

@@ -230,35 +230,34 @@ class OnOneNode(unittest.TestCase):
         self.erase("user/ann")
         self.assertEqual((self.kept("nearest/g"), self.kept("top/g")), ("cy-street cy-note", ""))
 
-    def test_an_erasure_does_not_guess_which_of_two_ids_by_means(self):
+    def test_a_by_that_fits_two_ids_means_the_one_at_the_top_with_a_warning(self):
         self.start(types=[gift := gifts("who")])
         self.client.send("other", gift.send("ann", ["bob"]))
         self.client.send("own", gift.send("cy", ["cy"]))
         self.client.send("later", gift.add("dee"))
         self.client.send("later", gift.send("eve", []))
-        for who in "ann", "bob", "dee", "eve":
-            self.assertRegex(self.erase("user/" + who, code=REFUSED).err, r"gift/\w+: it is not changed: event 1 .*"
-                             r'to.address.street: its marker is ambiguous.* by "\.\./who" .* by "\$\.who"')
-        self.assertEqual((self.kept("gift/other"), self.kept("gift/later")),
-                         ("bob-street bob-note", "dee-street dee-note"))
-        self.erase("user/cy")
-        self.erase("user/ann", "user/bob")
-        self.assertEqual((self.kept("gift/own"), self.kept("gift/other")), ("", ""))
+        for people, kept in [(("bob", "dee"), ("bob-street bob-note", "dee-street dee-note")),
+                             (("ann", "eve"), ("", ""))]:
+            for who in people:
+                self.assertRegex(self.erase("user/" + who).err, r"warning: gift: the marker of \w+.to.address.street "
+                                 r'is ambiguous.* takes the second.* by "\.\./who" .* by "\$\.who"')
+            self.assertEqual((self.kept("gift/other"), self.kept("gift/later")), kept)
+        self.assertNotIn("warning", self.erase("user/cy").err)
+        self.assertEqual(self.kept("gift/own"), "")
 
-    def test_an_erasure_does_not_guess_whether_a_newer_release_was_rolled_back(self):
+    def test_an_erasure_warns_of_another_marker_in_a_release_that_was_rolled_back(self):
+        warning = "warning: gift: releases 1 and 2 give the field to.* to different people.* release drop gift"
         self.start(types=[])
         with self.worker(older := gifts("$.who")):
             self.client.send("g", older.send("ann", ["bob"]))
         with self.worker(gifts("who")):
             self.client.state("gift", "g")
         self.enterContext(self.worker(older))
-        until(self, lambda: "marker is ambiguous" not in run_troupe(
-            "erase", "user/ann", "--dry-run", url=self.node.url).err)  # The older release is shown again.
-        self.assertRegex(self.call("erase", "user/ann", "--why", "test", code=2).err,
-                         "releases 1 and 2 of gift give the field to.* to different people.* release drop gift")
-        self.call("release", "drop", "gift", "2")
-        self.erase("user/ann")
+        until(self, lambda: re.search(warning, run_troupe("erase", "user/ann", "--dry-run", url=self.node.url).err))
+        self.assertRegex(self.erase("user/ann").err, warning)
         self.assertEqual(self.kept("gift/g"), "")
+        self.call("release", "drop", "gift", "2")
+        self.assertNotIn("warning", self.erase("user/ann").err)
 
     def test_the_keys_of_a_map_do_not_stand_for_an_id(self):
         noted = make_dataclass("Noted", [("who", str),
@@ -389,16 +388,26 @@ class OnOneNode(unittest.TestCase):
             db.execute("INSERT INTO parcels VALUES (?)", (event.data.address,))
             written.set()
 
-        self.start(lambda: customers.parcels(path()))
+        self.start()
+        first = self.enterContext(contextlib.ExitStack())
+        first.enter_context(self.worker(customers.parcels(path())))
         self.place("a", "42")
         self.place("b", "43")
-        self.node.wait_until_idle()
+        until(self, lambda: status()["applied"] == 2)
         with self.worker(second):
             until(self, written.is_set)
         until(self, lambda: (status()["rebuild"] or {}).get("state") == "no worker")
         self.assertRegex(self.erase("customer/42", code=REFUSED).err,
                          "parcels may still have .* unfinished rebuild.*troupe projection abort parcels")
         self.assertIn("unfinished rebuild", self.call("sweep", "status").out)
+        self.call("projection", "remove", "parcels", code=REFUSED)
+        until(self, lambda: "troupe projection abort parcels" in run_troupe("status", url=self.node.url).out)
+        # The cluster learns of a rebuild that it has forgotten from the next worker.
+        first.close()
+        self.call("projection", "remove", "parcels")
+        self.enterContext(self.worker(customers.parcels(path())))
+        until(self, lambda: "unfinished rebuild" in self.call("sweep", "status").out)
+        self.erase("customer/42", code=REFUSED)
         self.call("projection", "abort", "parcels")
         until(self, lambda: not status()["rebuilding"])
         self.erase("customer/42")
@@ -500,7 +509,7 @@ class OnOneNode(unittest.TestCase):
         self.assertNotIn("secret", self.call("events", "till/ann").out)
         self.assertEqual(self.kept("till/ann"), "v-note shop-note")
 
-    def test_an_erasure_is_not_complete_while_a_marker_does_not_fit_an_older_version(self):
+    def test_an_erasure_warns_while_a_marker_does_not_fit_an_older_version(self):
         mail = make_dataclass("Mail", [("kind", Literal["Mail"]), ("address", str)])
         phone = make_dataclass("Phone", [("kind", Literal["Phone"]), ("number", str)])
         first = make_dataclass("First", [("who", str), ("surname", str), ("contact", Union[mail, phone])])
@@ -530,14 +539,16 @@ class OnOneNode(unittest.TestCase):
         for slip, said in [({"by": "user"}, 'the id "user"'), ({"name": "name"}, 'personal field "name"'),
                            ({"kind": "mail"}, '"contact.address" in the member {"kind":"mail"}')]:
             with release(**slip):
-                for result in self.call("erase", "user/ann", "--find"), self.erase("user/ann", code=REFUSED):
-                    self.assertRegex(result.err, "card: .*version 1 of Registered.* fields who, surname, contact")
-                    self.assertEqual(result.err.count(said), 1, result.err)
-        self.erase("customer/42")
+                code = REFUSED if "by" in slip else DONE  # With the wrong id, no event names the person.
+                for result in self.call("erase", "user/ann", "--find"), self.erase("user/ann", code=code):
+                    self.assertRegex(result.err, "warning: card: .*version 1 of Registered.* fields who, surname, contact")
+                    self.assertIn(said, result.err)
+                    self.assertCountEqual(result.err.splitlines(), set(result.err.splitlines()))
+        self.assertNotIn("warning", self.erase("customer/42").err)
         with release(by="$.user"):  # as if version 1 had had no id
-            self.erase("user/ann")
+            self.assertNotIn("warning", self.erase("user/ann").err)
         with release():
-            self.erase("user/ann")
+            self.assertNotIn("warning", self.erase("user/ann").err)
         self.assertNotIn("secret", self.call("events", "card/c").out)
 
     def test_the_node_rejects_marks_that_do_not_fit(self):

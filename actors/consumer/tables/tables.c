@@ -191,7 +191,8 @@ static enum ac_task_end tables_tend_rebuild(struct ac_task *task, json_t *memory
 
 static void tables_add_plan(struct ac_task *task, bool is_rebuild, const char *problem)
 {
-	const json_t *generation = ac_json_child(task->state, is_rebuild ? "next" : "live");
+	const json_t *generation = ac_json_child(task->state, is_rebuild ? "next" : "live"),
+		     *next = ac_json_child(task->state, "next");
 	const bool is_foreign = ac_generations_is_foreign(task);
 	json_t *plan = json_pack("{ss sI sb ss sI ss sb sb sO}", "cluster", task->cluster,
 		"generation", ac_json_number(generation, "generation"), "rebuilding", is_rebuild,
@@ -204,6 +205,10 @@ static void tables_add_plan(struct ac_task *task, bool is_rebuild, const char *p
 				       ac_json_number(task->claim, "version"),
 		"foreign", is_foreign, "writer",
 		ac_bookkeeping_writer(task, generation, is_rebuild));
+	ac_json_put(plan, "unfinished",
+		json_integer(is_foreign || ac_generations_builds(task, next)
+				     ? 0
+				     : ac_json_number(next, "generation")));
 	(void)json_array_append_new(json_object_get(task->response, "plans"), plan);
 }
 

@@ -170,9 +170,11 @@ static json_t *projection_judge_rebuild(struct projections_check *check, const j
 {
 	const json_t *rebuild = json_object_get(projection, "rebuild");
 	const char *state = cmd_text_of(rebuild, "state");
-	if (json_object_get(rebuild, "createdMs") == NULL ||
-		cmd_count_of(rebuild, "createdMs") > removal->time_ms ||
-		!projection_follows(rebuild, removal->type)) {
+	const uint64_t created_ms = cmd_count_of(rebuild, "createdMs");
+	/* Of a rebuild that only another release's worker has reported, the types are not known. */
+	const bool is_unknown = created_ms == 1 && strcmp(state, "no worker") == 0;
+	if (created_ms == 0 || created_ms > removal->time_ms ||
+		(!is_unknown && !projection_follows(rebuild, removal->type))) {
 		return NULL;
 	}
 	const bool is_told = cmd_flag_of(rebuild, removal->changed ? "changes" : "forgets");

@@ -181,6 +181,19 @@ static void sweeping_take_runs(struct sweeping *sweeping, const Troupe__Sweeps__
 	}
 }
 
+/* Most warnings come from every shard, and are printed once. */
+static void sweeping_warn(struct sweeping *sweeping, const char *lines)
+{
+	for (size_t size; lines[0] != '\0'; lines += size + (lines[size] != '\0')) {
+		size = strcspn(lines, "\n");
+		if (json_object_getn(sweeping->warnings, lines, size) == NULL) {
+			(void)json_object_setn_new_nocheck(
+				sweeping->warnings, lines, size, json_true());
+			tr_terminal_error("warning: %.*s", (int)size, lines);
+		}
+	}
+}
+
 static void sweeping_take_result(struct sweeping *sweeping, const Troupe__Sweeps__Shard *shard)
 {
 	sweeping->open[shard->shard] = false;
@@ -210,6 +223,7 @@ static void sweeping_take_result(struct sweeping *sweeping, const Troupe__Sweeps
 		}
 		sweeping_fall_short(sweeping, LEFT_ENTITIES);
 	}
+	sweeping_warn(sweeping, shard->warnings);
 	if (shard->missed_by[0] != '\0') {
 		tr_terminal_error(
 			"subscription %s has no worker, and may miss events that are removed "
@@ -364,6 +378,7 @@ static struct sweeping *sweeping_new(const struct tr_options *options, struct tr
 	sweeping->client = client;
 	sweeping->heard_ms = rt_clock_now_ms();
 	sweeping->copies = tr_subjects_new();
+	sweeping->warnings = RT_MUST(json_object());
 	return sweeping;
 }
 
@@ -374,6 +389,7 @@ static void sweeping_free(struct sweeping *sweeping)
 	}
 	pr_buffer_clear(&sweeping->entities);
 	tr_subjects_free(sweeping->copies);
+	json_decref(sweeping->warnings);
 	free(sweeping);
 }
 
@@ -387,6 +403,7 @@ static enum tr_exit sweeping_check_copies(
 	struct sweeping *trial = sweeping_new(sweeping->options, sweeping->client);
 	start.id = first->id + 2;
 	start.now = start.dry_run = trial->has_named_keys = true;
+	(void)json_object_update(trial->warnings, sweeping->warnings);
 	start.subjects = sweeping->copies->names;
 	start.n_subjects = sweeping->copies->count;
 	const enum tr_exit code = first->dry_run ? TR_DONE : sweeping_plan(trial, start);

@@ -22,6 +22,7 @@ struct sweeping {
 	struct pr_buffer entities; /* for --find: lines, or the items of a JSON array */
 	uint64_t listed;
 	bool has_named_keys;
+	json_t *warnings; /* has the printed ones as keys */
 	const struct tr_options *options;
 	struct troupe_client *client;
 	/* the ids of copies of the entities of the people being erased */

@@ -415,6 +415,14 @@ static void worker_rules_check_consumer(
 		worker_rules_say_stalled(one, &w, out);
 	} else if (cmd_text_is(one, PR_FIELD(state), "needs start")) {
 		worker_rules_say_needs_start(one, &w, out);
+	} else if (cmd_flag_of(one, PR_FIELD(rebuilding)) &&
+		   cmd_text_is(one, PR_FIELD(state), "no worker") &&
+		   td_count_of(one, PR_FIELD(stateMs)) >= UNOWNED_MS &&
+		   worker_rules_is_replaced(list, one)) {
+		td_alert_list_add(out, w.kind,
+			"%s has no worker, and its tables get no erasures; start a worker of its "
+			"version, or drop them: troupe projection abort %s",
+			w.who, w.name.text);
 	} else if (worker_rules_is_replaced(list, one) ||
 		   worker_rules_say_unwritten(one, &w, out)) {
 		return;

@@ -144,7 +144,8 @@ class _Session(Consumer):
                 + wire.number(17, max(1, round(projection._cause_wait * 1000))) + wire.number(18, projection._parks)
                 + wire.number(19, self._parked) + wire.text(20, self._problem) + wire.number(21, plan["outdated"])
                 + wire.number(24, plan["foreign"]) + wire.number(25, DELETED in projection._definition.notices)
-                + wire.number(26, CHANGED in projection._definition.notices))
+                + wire.number(26, CHANGED in projection._definition.notices)
+                + wire.number(34, plan.get("unfinished", 0)))
 
     async def polled(self, caught_up: bool, gone: str) -> None:
         if caught_up or gone != self.facts["gone"]:

@@ -24,8 +24,10 @@ const QUIET_LOOKS = 60;
 const QUIET_POLLS = 3;
 
 /** What a session is for. When that changes, another session replaces it. */
-type Plan = { generation: number; problem: string; createdMs?: number; writer?: TableWriter } & Partial<
-  Record<"database" | "cluster" | "source", string> & Record<"rebuilding" | "outdated" | "foreign", boolean>
+type Plan = { generation: number; problem: string; writer?: TableWriter } & Partial<
+  Record<"database" | "cluster" | "source", string> &
+    Record<"rebuilding" | "outdated" | "foreign", boolean> &
+    Record<"createdMs" | "unfinished", number>
 >;
 /** A response of the node. Each task gets only some of the members. */
 type Done = {
@@ -133,7 +135,7 @@ class Writing extends Consumer {
     join.bytes(13, database).number(14, generation).number(15, plan.rebuilding).bytes(16, position);
     join.number(17, Math.max(1, Math.min(causeWaitMs, 86_400_000))).number(18, onError === "park");
     join.number(19, this.#parked).bytes(20, problem).number(21, plan.outdated).number(24, plan.foreign);
-    return join.number(25, !!forget).number(26, !!changed);
+    return join.number(25, !!forget).number(26, !!changed).number(34, plan.unfinished);
   }
 
   protected override polled(caughtUp: boolean, gone: string): void {

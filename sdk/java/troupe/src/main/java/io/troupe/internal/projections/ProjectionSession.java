@@ -164,7 +164,8 @@ final class ProjectionSession extends DeliverySession {
                 .number(19, parked);
         fields.text(20, problem)
                 .flag(21, plan.path("outdated").asBoolean())
-                .flag(24, plan.path("foreign").asBoolean());
+                .flag(24, plan.path("foreign").asBoolean())
+                .number(34, plan.path("unfinished").asLong());
         return join(fields);
     }
 
