@@ -15,7 +15,8 @@ JAVA_MVN  = MAVEN_OPTS="-XX:TieredStopAtLevel=1 $$MAVEN_OPTS" $(MVN) -B -q -f $(
 JAVA_SOURCES := $(shell find $(JAVA_SDK) -name target -prune -o -type f -print 2>/dev/null)
 JAVAC         = javac -cp '$(JAVA_OUT)/lib/*' -processor io.troupe.processor.TroupeProcessor -d $(@D)
 JAVA_COLLECT  = rm -rf $(JAVA_OUT)/lib && mkdir -p $(JAVA_OUT) && \
-  cp -r $(JAVA_SDK)/troupe-testing/target/dependency $(JAVA_OUT)/lib && touch $(JAVA_OUT)/lib.ok
+  cp -r $(JAVA_SDK)/troupe-testing/target/dependency $(JAVA_OUT)/lib && \
+  cp $(JAVA_SDK)/troupe-testing/target/troupe-testing-$(VERSION).jar $(JAVA_OUT)/lib/troupe-testing.jar && touch $(JAVA_OUT)/lib.ok
 
 .PHONY: java install-java test-java conformance-java chaos-workers-java chaos-everything-java
 java: $(JAVA_OUT)/examples/Account.class $(JAVA_OUT)/marked/EverythingApp.class $(JAVA_OUT)/unmarked/EverythingApp.class
