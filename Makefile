@@ -12,10 +12,11 @@
 # After a change:
 #   make t T=node   build and run the C or Python test of that name; C=word: only cases with that word
 #   make check      the unit tests that the change concerns
-#   make docs       rewrite the man pages and the reference from the tables of commands and settings
+#   make docs       rewrite the generated pages and the examples, and build the site into build/site
 #   make fmt        rewrite in the house format           make lint     format, layers, purity, tidy
 #
 # The long forms of what test-full does, and the rest:
+#   make release-check  as root: all long runs, resumable, with one table at the end
 #   make chaos      kill -9, partitions, power cuts, damaged disks
 #   make conformance  the protocol of workers, and every kind of change as deploy and as rollback
 #   make sim        groups and whole clusters in one thread, from seeds: SEEDS=n SEED=s JOBS=n

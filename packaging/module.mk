@@ -1,5 +1,5 @@
 # What a newcomer types: deps, run, test. Installation is in install.mk.
-.PHONY: deps deps-build deps-check deps-test run demo docs test test-full
+.PHONY: deps deps-build deps-check deps-test run demo docs test test-full release-check
 DEPS = CC='$(CC)' INCLUDES='$(INCLUDES) $(CPPFLAGS)' sh packaging/deps.sh
 deps:
 	$(Q)$(DEPS) full
@@ -22,7 +22,12 @@ demo: deps-build
 
 # The man pages and the reference are committed, so that installing and cross builds run no program.
 docs: all
+	$(Q)$(DEPS) full
+	$(Q)$(MAKE) --no-print-directory typescript
 	$(Q)$(PYTHON) packaging/reference.py $(B)/cmd/troupe/troupe $(B)/cmd/trouped/trouped
+	$(Q)$(PYTHON) -B packaging/site/metrics.py
+	$(Q)$(PYTHON) -B packaging/site/snippets.py
+	$(Q)$(PYTHON) -B -m mkdocs build --strict -f packaging/site/mkdocs.yml
 
 # The two tiers. Each ends with the line "N passed, N failed"; that of test-full counts both tiers.
 # TEST_ARGS go to tests/run.py: "--only unit,lint" runs some stages, and "--list" lists them.
@@ -31,5 +36,10 @@ test: deps-test
 test-full: test
 	$(Q)$(DEPS) full
 	$(Q)exec $(PYTHON) tests/run.py --tier full --resume $(TEST_ARGS)
+
+# RELEASE_CHECK="--list", or the names of some checks, go to tests/release_check.py.
+release-check:
+	$(Q)$(DEPS) full
+	$(Q)exec $(PYTHON) -B tests/release_check.py $(RELEASE_CHECK)
 
 -include packaging/install.mk packaging/deb.mk packaging/chaos.mk packaging/interop.mk packaging/sdk.mk packaging/dist.mk packaging/typescript.mk packaging/java.mk

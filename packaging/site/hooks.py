@@ -1,0 +1,55 @@
+"""Turns the pages, which are plain Markdown in the repository, into what mkdocs needs."""
+from __future__ import annotations
+
+import json
+import os
+import re
+import sys
+from pathlib import Path
+from typing import Any
+
+from mkdocs.structure.files import File, Files  # type: ignore[import]
+
+sys.path.insert(0, os.path.dirname(__file__))
+import generated  # noqa: E402
+import tabs  # noqa: E402
+
+ROOT = generated.ROOT
+OUTSIDE = "ARCHITECTURE.md", "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md"
+# Long listings contain every word, so the search gets only their headings.
+LISTINGS = "c-api", "messages", "typescript-api", "python-api", "CHANGELOG"
+
+
+def on_files(files: Files, config: Any) -> Files:
+    kept = [file for file in files if not file.src_uri.startswith("man/")]
+    return Files(kept + [File(name, str(ROOT), config.site_dir, False) for name in OUTSIDE])
+
+
+def on_page_markdown(markdown: str, page: Any, config: Any, files: Files) -> str:
+    folder = Path(page.file.abs_src_path).parent
+
+    def link(found: re.Match[str]) -> str:
+        """A link to a file that the site lacks becomes the file's path in the source."""
+        target = Path(os.path.normpath(folder / found[2]))
+        if not target.exists():
+            return found[0]  # mkdocs reports it
+        name = os.path.relpath(target, ROOT / "docs") if target.parent != ROOT else target.name
+        if files.get_file_from_path(name) is None:
+            return f"{found[1]} (`{target.relative_to(ROOT)}` in the source)"
+        return f"[{found[1]}]({os.path.relpath(name, os.path.dirname(page.file.src_uri) or '.')}{found[3]})"
+
+    parts = re.split(r"(^```.*?^```$)", markdown, flags=re.M | re.S)
+    parts[::2] = [re.sub(r"\[([^][]*)\]\(([\w./-]+)((?:#[^)]*)?)\)", link, prose) for prose in parts[::2]]
+    markdown = re.sub(r"^(```\w+) from=\S+$", r"\1", "".join(parts), flags=re.M)
+    return re.sub(r"<!-- generated: (\w+) -->", lambda found: "\n\n".join(generated.REFERENCES[found[1]]()),
+                  tabs.for_material(markdown))
+
+
+def on_post_build(config: Any) -> None:
+    generated.write_javadoc(Path(config.site_dir, "javadoc"))
+    path = Path(config.site_dir, "search/search_index.json")
+    index = json.loads(path.read_text())
+    for entry in index["docs"]:
+        if entry["location"].partition(".html")[0] in LISTINGS:
+            entry["text"] = ""
+    path.write_text(json.dumps(index))
