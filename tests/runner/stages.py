@@ -146,8 +146,8 @@ SMOKE = ["tests/integration/%s.py" % name for name in """
     cluster_commands https tables find health abuse user_input upgrade terms modules driver calls openapi
     streams""".split()] + ["tests/client/test_codec.py"]
 # Scripts that take a minute start first, so that none of them runs alone at the end.
-LONG = (r"manuals|cluster|projections|bank|test_rig|load|notes|calc\.|sdk_|consumers|rehearsal|remov|erasing|pages|"
-        r"routing|stored_state|sick_|damage_|backup_")
+LONG = (r"manual|cluster|projections|bank|test_rig|load|notes|calc\.|sdk_|consumers|rehearsal|remov|erasing|pages|"
+        r"doc_|routing|stored_state|sick_|damage_|backup_")
 
 
 def stage_smoke(driver):
@@ -287,6 +287,9 @@ def stage_java(driver):
     rows = ["tests/conformance/run.py", "--language", "java", "helper-corrected", "values", "evicted"]
     cases = driver.script_cases("sdk/java", run) + driver.script("tests/java/generated.py", 600)
     cases += driver.script("tests/java/everything_java.py", 600)
+    examples = driver.execute([sys.executable, "tests/integration/doc_examples.py", "java"], "docs-java", 600,
+                              SCRIPT_ENV)
+    cases += driver.script_cases("docs/code/java", examples)
     return cases + driver.script_cases(
         "tests/conformance/java", driver.execute([sys.executable, *rows], "conformance-java", 600, SCRIPT_ENV))
 

@@ -1,0 +1,112 @@
+#!/usr/bin/env python3
+"""Runs the checks that CI leaves out, and prints one table: `make release-check`.
+
+A result belongs to one commit, so a second run on that commit repeats only what has not passed. Results
+and logs are in build/release-check/. With uncommitted changes, no result is used again.
+"""
+from __future__ import annotations
+
+import argparse
+import json
+import os
+import re
+import subprocess
+import sys
+import time
+from pathlib import Path
+from typing import TypedDict
+
+from runner import processes
+
+OLD = "build/release-check/0.14.0"
+# The short ones come first, so that a fault shows early.
+CHECKS = {
+    "lint": 'make -j"$(nproc)" lint',
+    "conformance": "make conformance",
+    "conformance-java": "make conformance-java",
+    "runbook": "make tools && RUNBOOK_ALL=1 python3 tests/integration/runbook.py",
+    "damage": "make tools && python3 tests/integration/damage_table.py --all",
+    "memory": "make tools && ROOM_SECONDS=60 ROOM_ENTITIES=1000000 python3 tests/integration/room.py",
+    "upgrade": f'mkdir -p {OLD} && git archive 199b906e | tar -x -C {OLD} && make -j"$(nproc)" -C {OLD} && '
+               f"make tools && python3 tests/interop/rolling_upgrade.py {OLD}/build/release/cmd/trouped/trouped",
+    "downloads": "make test-dist",
+    "packages": "make test-packages",
+    "interop": "make interop",
+    "openapi-clients": "make interop-clients",
+    "fuzz": "make fuzz",
+    "spin": "make spin",
+    "everything": "make chaos-everything",
+    "everything-java": "make chaos-everything-java",
+    "workers-java": "make chaos-workers-java",
+    "mutants": "make mutants",
+    "sim": 'make sim SEEDS=100000 JOBS="$(nproc)"',
+    "chaos": "make chaos"}
+SKIPPED = re.compile(r"^\S.*: skipped\b.*|^OK \(skipped=\d+\)|^.*\bSKIPPED\b.*", re.M)
+
+
+class Result(TypedDict):
+    commit: str
+    command: str
+    outcome: str
+    seconds: int
+    said: str
+
+
+def run(command: str, commit: str, log: Path) -> Result:
+    began = time.monotonic()
+    with log.open("w") as file:
+        code = processes.supervise(["sh", "-c", command], file, None, {"MAKEFLAGS": ""})
+    text = log.read_text(errors="replace")
+    skipped = SKIPPED.search(text)
+    lines = [line for line in text.splitlines() if line.strip() and not line.startswith("make")]
+    return {"commit": commit, "command": command, "seconds": round(time.monotonic() - began),
+            "outcome": "FAILED" if code != 0 else "incomplete" if skipped else "passed",
+            "said": skipped[0] if skipped and code == 0 else "".join(lines[-1:])}
+
+
+def check(checks: dict[str, str], wanted: list[str], commit: str, folder: Path) -> bool:
+    """Runs the wanted checks that have not passed, and prints the table of all. `commit` is empty if there is none."""
+    folder.mkdir(parents=True, exist_ok=True)
+    saved = folder / "results.json"
+    earlier: dict[str, Result] = json.loads(saved.read_text()) if saved.exists() else {}
+    results = {name: one for name, one in earlier.items()
+               if commit and (one["commit"], one["command"]) == (commit, checks.get(name))}
+
+    def has_passed(name: str) -> bool:
+        return name in results and results[name]["outcome"] == "passed"
+
+    for name in [name for name in wanted if not has_passed(name)]:
+        print(f"{name}: {checks[name]} > {folder / name}.log", flush=True)
+        results[name] = run(checks[name], commit, folder / f"{name}.log")
+        (folder / "new.json").write_text(json.dumps(results, indent=1))
+        (folder / "new.json").replace(saved)
+    print(f"\n| check of {commit[:8] or 'uncommitted changes'} | outcome | minutes | last line |\n|---|---|---|---|")
+    for name in checks:
+        one = results.get(name)
+        print(f"| {name} | not run | | |" if one is None else
+              f"| {name} | {one['outcome']} | {one['seconds'] / 60:.1f} | {one['said'][:100].replace('|', '/')} |")
+    passed = sum(map(has_passed, checks))
+    print(f"\n{passed} passed, {len(results) - passed} failed, {len(checks) - len(results)} not run")
+    return all(map(has_passed, wanted))
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("names", nargs="*", metavar="CHECK", help="run only these")
+    parser.add_argument("--list", action="store_true", help="print each check's command")
+    args = parser.parse_args()
+    if unknown := [name for name in args.names if name not in CHECKS]:
+        parser.error(f"no check is named {unknown[0]}; the checks are: {', '.join(CHECKS)}")
+    if args.list:
+        print("\n".join(f"{name:17} {command}" for name, command in CHECKS.items()))
+        return 0
+    os.chdir(processes.ROOT)
+    os.environ.update(TROUPE_CONTEXT="none", PYTHONDONTWRITEBYTECODE="1")
+    processes.exit_on_signals()
+    is_changed = subprocess.check_output(["git", "status", "--porcelain"])
+    commit = "" if is_changed else subprocess.check_output(["git", "rev-parse", "HEAD"], text=True).strip()
+    return 0 if check(CHECKS, args.names or list(CHECKS), commit, Path("build/release-check")) else 1
+
+
+if __name__ == "__main__":
+    sys.exit(main())
