@@ -155,7 +155,7 @@ def trail(node: Node) -> list[dict[str, Any]]:
 
 class Table(unittest.TestCase):
     def test_every_call_with_every_sort_of_token(self) -> None:
-        codes = {name: int(n) for n, name in re.findall(r"^\| (\d+) ([A-Z_]+) \|", read("docs/protocol.md"), re.M)}
+        codes = {name: int(n) for n, name in re.findall(r"^\| (\d+) ([A-Z_]+) \|", read("docs/errors.md"), re.M)}
         with SafeNode(args=["--projection", "bank_totals", "--log-level", "debug"]) as node:
             tokens: dict[tuple[str, ...], str] = {}
 
