@@ -69,7 +69,8 @@ def counts(result):
 
 
 def recipe(language, word):
-    found, = [content for kind, content, _ in Page("docs/import.md").blocks if kind == language and word in content]
+    blocks = Page("docs/import-recipes.md").blocks
+    found, = [content for kind, content, _ in blocks if kind == language and word in content]
     return found
 
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The table of behaviour in docs/projections.md, row by row, for a view in the node and a projection in a worker.
+"""The table of behaviour in docs/rebuilding.md, row by row, for a view in the node and a projection in a worker.
 
 Each case has its row's first cell as docstring. Both projections get the same events, and pass the same checks.
 """
@@ -122,7 +122,7 @@ class Behaviour(Case):
         until(self, lambda: self.attempt("projection", "drop-old", self.in_node).code == DONE)
 
     def test_every_row_has_its_case(self) -> None:
-        table = Path(ROOT, "docs/projections.md").read_text().split("## Behaviour")[1].split("|---|---|\n")[1]
+        table = Path(ROOT, "docs/rebuilding.md").read_text().split("## Behaviour")[1].split("|---|---|\n")[1]
         rows = [line.split(" | ")[0].removeprefix("| ") for line in table.split("\n\n")[0].splitlines()]
         self.assertCountEqual(rows, [case.__doc__ for name, case in vars(Behaviour).items()
                                      if name.startswith("test_") and case.__doc__])

@@ -196,7 +196,7 @@ class Example(unittest.TestCase):
     def test_the_manuals_test_passes(self):
         example = runpy.run_path(EXAMPLES + "/search.py")
         self.addCleanup(example["store"].close)
-        blocks = re.findall(r"```python\n(.*?)```", Path(EXAMPLES + ".md").read_text(), re.S)
+        blocks = re.findall(r"```python\n(.*?)```", Path(ROOT, "docs/search-index.md").read_text(), re.S)
         exec(blocks[-1], {**example, "deliver": deliver})
 
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Imports the journal that the Pekko application of bench/peers has written, by the recipe of docs/import.md.
+"""Imports the journal that the Pekko application of bench/peers has written, by the recipe of docs/import-recipes.md.
 
 Needs Maven, a JDK, PostgreSQL and, from PyPI, cbor2.
 """
@@ -35,7 +35,8 @@ pekko, postgres, manual, node = load_modules()
 
 
 def recipe(language, word):
-    found, = [text for kind, text, _ in manual.Page("docs/import.md").blocks if kind == language and word in text]
+    blocks = manual.Page("docs/import-recipes.md").blocks
+    found, = [text for kind, text, _ in blocks if kind == language and word in text]
     return found
 
 
