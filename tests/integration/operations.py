@@ -71,7 +71,7 @@ class Operations(unittest.TestCase):
     def test_the_table_has_every_kind_and_the_manual_has_its_permissions(self) -> None:
         self.assertEqual(len(ROWS), len(re.findall(r"^\s*ROW\b", read("actors/call/operations.def"), re.M)))
         self.assertEqual({row.kinds for row in ROWS} - set(GROUPS), set(KINDS))
-        table = read("docs/security.md").split("| permission | allows |")[1].split("\n\n")[0]
+        table = read("docs/tokens.md").split("| permission | allows |")[1].split("\n\n")[0]
         self.assertEqual({verb for row in ROWS for verb in row.verbs} - {"join"},  # Only invitations have it.
                          set(re.findall(r"^\| `([a-z]+)", table, re.M)))
 
