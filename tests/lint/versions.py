@@ -22,6 +22,7 @@ PLACES = {
     "cmd/troupe/dev/templates/java/build.gradle": "troupeVersion = '" + NUMBER,
     "packaging/helm/Chart.yaml": r"(?m)^(?:version|appVersion): " + NUMBER,
     "docs/install.md": r"troupe(?:_runtime)?[-:]" + NUMBER,
+    "docs/containers.md": r"troupe:" + NUMBER,
     "docs/shop/typescript/package.json": r"troupe-" + NUMBER,
 }
 
