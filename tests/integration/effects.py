@@ -455,7 +455,7 @@ class Starts(Case):
     def test_the_examples_of_the_manual(self) -> None:
         """With its file of secrets; only the two addresses are others."""
         folder = self.enterContext(tempfile.TemporaryDirectory())
-        page = Page("docs/effects.md")
+        page, requesting = Page("docs/sending-effects.md"), Page("docs/effects.md")
         secrets, = [content for language, content, _ in page.blocks if language == "ini"]
         token, key = re.findall(r"(Bearer \w+|whsec_\S+)", secrets)
         files = certificate(folder, "mail")
@@ -471,12 +471,13 @@ class Starts(Case):
             return text.replace("api.mail.example", mail.destination).replace("localhost:8099", own)
 
         def node(*more: str) -> Node:
-            allow = re.findall(r"--effects-allow (api\S*,\S*)`", page.text)[0]
+            allow = re.findall(r"--effects-allow (api\S*,\S*)", page.text)[0]
             return self.enterContext(Node(args=["--module", ALARM, "--shards", "1", "--effects-allow", here(allow),
                                                 "--effects-ca", files[0], *more]))
         sender = node("--effects-secrets", save(folder + "/secrets", here(secrets)))
         self.client = self.enterContext(t.TroupeClient(sender.host, sender.port))
-        to_mail, to_own = re.findall(r'\.url = "(.*?)"', here(page.text))
+        to_mail, = re.findall(r'\.url = "(.*?)"', here(requesting.text))
+        to_own, = re.findall(r"`(http://.*?)`", here(requesting.text))
         self.assertEqual(self.outcome(ask(self.client, to_mail, b"{}"))["body"], '{"id":"m1"}')
         # Its 204 does not count as done here, so the effect can be sent a second time.
         name = ask(self.client, to_own, b'{"order":17}', done=[200])

@@ -1,21 +1,17 @@
-"""The recipe for unique names in docs/processes.md, as it is printed."""
+"""The recipe docs/recipes/python/names.py, whose commands need each other's replies."""
 import asyncio
 import importlib
+import os
 import sys
-import tempfile
-from pathlib import Path
 from unittest import mock
 
 from bed import Bed
-from manual import Page
+from node import ROOT
 
 
 class Names(Bed):
     async def test_a_name_has_one_owner_and_is_released_by_a_rename(self) -> None:
-        directory = self.enterContext(tempfile.TemporaryDirectory(prefix="troupe-test-"))
-        source = next(content for _, content, name in Page("docs/processes.md").blocks if name == "names.py")
-        Path(directory, "names.py").write_text(source)
-        with mock.patch.object(sys, "path", [directory, *sys.path]):
+        with mock.patch.object(sys, "path", [os.path.join(ROOT, "docs/recipes/python"), *sys.path]):
             names = importlib.import_module("names")
         await self.work(names.Name, names.User, names.naming)
 
