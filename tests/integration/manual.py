@@ -13,10 +13,14 @@ import signal
 import socket
 import struct
 import subprocess
+import sys
 import tempfile
 import time
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+sys.path.append(os.path.join(ROOT, "packaging/site"))
+import tabs  # noqa: E402
+
 PATIENCE = 120  # seconds for one command
 MARK = "@@ done "
 PROMPT = re.compile(r"(n\d)?\$ (.*)")
@@ -28,15 +32,20 @@ BESIDE = re.compile(r"(bash: line \d+: +\d+ |\[\d+\].? +)(Killed|Terminated|Done
 # ---- what a page says -------------------------------------------------------------------------
 
 class Page:
-    def __init__(self, path, root=ROOT):
+    def __init__(self, path, root=ROOT, language=None):
+        """With a language, such as "Python", the page has only that language's tabs."""
         with open(os.path.join(root, path)) as file:
             self.text = file.read()
-        # (language, content, file name that a reader saves it under)
-        self.blocks = []
+        if language:
+            self.text = tabs.for_language(self.text, language)
+        # (language, content, file name that a reader saves it under). A block to append comes with the whole file.
+        self.blocks, files = [], {}
         for block in re.finditer(r"^```(\w*)[^\n]*\n(.*?)^```$", self.text, re.M | re.S):
             before = self.text[:block.start()].rstrip().rpartition("\n")[2]
-            name = re.search(r"[Ss]ave this as `([\w./-]+)`:$", before)
-            self.blocks.append((block.group(1), block.group(2), name and name.group(1)))
+            name, content = re.search(r"(?:[Ss]ave this as|(Append) this to) `([\w./-]+)`:$", before), block.group(2)
+            if name:
+                content = files[name[2]] = files[name[2]] + "\n" + content if name[1] else content
+            self.blocks.append((block.group(1), content, name and name[2]))
         self.prose = re.sub(r"^```.*?^```$", "", self.text, flags=re.M | re.S)
 
     def code(self):
@@ -190,7 +199,7 @@ def only_reads(text):
     if text.startswith("curl "):
         return not re.search(r"--json|--data| -[XdFT]\b", text)
     return re.match(r"troupe (query|events|state|feed|view|status|types|(projection|process|cluster) (list|status)|"
-                    r"cluster check)\b", text)
+                    r"cluster check|process runs)\b|sqlite3 \S+ 'SELECT ", text)
 
 
 class Reader:

@@ -9,6 +9,7 @@ as those of commands within the text are.
 import glob
 import os
 import re
+import shlex
 import shutil
 import socket
 import sys
@@ -16,9 +17,11 @@ import tempfile
 import unittest
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
+sys.path.append(os.path.join(sys.path[0], "../interop"))
 
 from manual import ROOT, Command, Page, Reader, commands, dead_links, is_node, own_network  # noqa: E402
 from node import troupe, trouped, well_known_ports  # noqa: E402
+from tutorial import type_pages  # noqa: E402
 from words import wrong_words  # noqa: E402
 
 PAGES = ["README.md", "ARCHITECTURE.md", "CONTRIBUTING.md"]
@@ -28,6 +31,7 @@ NOT_RUN = re.compile(r"make (t|fmt|test|bench|chaos|spin|sim|explore|mutants|fuz
                      r"make (-j\d+ )?campaign-build|build/campaign/|(sudo|apt-get|docker|kubectl|nginx)\b")
 # Their commands need packages, a running shop or three machines: tests/interop and other tests here type them.
 TYPED_ELSEWHERE = {"docs/security.md", "docs/python.md", "docs/typescript.md", "docs/shop.md"}
+TYPED_ELSEWHERE |= {"docs/quickstart.md", "docs/tutorial.md"}
 MAKE_RUN = "trouped --data run/data --roles write,view"
 # What systemd does with the unit that `make install` puts in place.
 SYSTEMCTL = r"""
@@ -116,10 +120,19 @@ class Manuals(unittest.TestCase):
         self.assertEqual([(path, code, wrong) for path in PAGES for code in said(Page(path))
                           for wrong in [wrong_words(code)] if wrong], [])
 
-    def test_the_tutorials_of_the_sdks_install_the_downloads_of_the_readme(self):
-        downloads = re.findall(r"\w+ install \S+/dist/.*?\.(?:whl|tgz)", Page("README.md").text)
-        for path, download in zip(("docs/python.md", "docs/typescript.md"), downloads, strict=True):
-            self.assertIn(download, Page(path).blocks[0][1])
+    def test_the_readme_begins_as_the_quickstart_does(self):
+        lines, = [content.splitlines() for language, content, _ in Page("README.md").blocks if language == "text"]
+        typed = [command.text for language, content, _ in Page("docs/quickstart.md", language="Python").blocks
+                 if language in ("sh", "console") for command in commands(content)]
+        self.assertEqual(lines, typed[:len(lines)])
+
+    def test_the_quickstart_and_the_tutorial_in_python(self):
+        """With the package of this tree. tests/interop installs the packages, also for TypeScript."""
+        reader = self.reader()
+        path = ":".join([os.path.dirname(trouped()), os.path.dirname(troupe()), "/usr/bin"])
+        reader.type(f"export PATH={shlex.quote(path)}:$PATH PYTHONPATH={shlex.quote(ROOT)}/sdk/python "
+                    "PYTEST_PLUGINS=troupe_pytest PYTHONDONTWRITEBYTECODE=1; pytest() { python3 -m pytest; }")
+        type_pages(reader, "Python", lambda line: "true" if re.match("python3 -m venv |pip ", line) else line)
 
     def test_the_tutorial_shows_the_files_of_its_folder(self):
         shown = {name: content for _, content, name in Page("docs/c-tutorial.md").blocks if name}

@@ -23,7 +23,7 @@ from node import ROOT, Node, troupe, until
 from receiver import Receiver
 
 PAGE, SHOP = Path(ROOT, "docs/shop.md"), Path(ROOT, "docs/shop")
-BLOCK = re.compile(r"(\]\(shop/([\w./]+)\):\n\n```\w+\n).*?^```$", re.M | re.S)
+BLOCK = re.compile(r"(^```\w+ from=docs/shop/([\w./]+)\n).*?^```$", re.M | re.S)
 MARKUP = "<b>o'neil</b>"
 QUOTED = 'o3",\\<é>'
 MAIL = "https://mail.example/send"

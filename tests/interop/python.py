@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """The Python package as users get it, in empty environments outside of the checkout. Needs PyPI.
 
-The tutorial of docs/python.md is typed as printed, with `troupe dev` on free ports.
+docs/quickstart.md and docs/tutorial.md are typed as printed, with the node on free ports.
 """
 import contextlib
 import os
@@ -14,7 +14,7 @@ from shlex import quote
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "integration"))
 from manual import Command, Reader  # noqa: E402
 from node import ROOT, trouped  # noqa: E402
-from tutorial import supply_download, type_page  # noqa: E402
+from tutorial import supply_download, type_pages  # noqa: E402
 
 
 class Installed(unittest.TestCase):
@@ -29,8 +29,9 @@ class Installed(unittest.TestCase):
     def test_the_tutorial_with_the_wheel(self) -> None:
         reader = self.reader
         supply_download(reader, "*.whl", "troupe_runtime-{version}-py3-none-linux_{machine}.whl")
-        type_page(reader, "docs/python.md")
-        reader.do(Command(None, "mypy --strict trial.py wallet.py && python trial.py && python wallet.py"))
+        type_pages(reader, "Python")
+        reader.do(Command(None, f"cp {quote(ROOT)}/docs/code/python/tutorial.py . && pip install mypy && "
+                                "mypy --strict *.py && rm seats.db* && python tutorial.py"))
         reader.do(Command(None, f"cp -r {quote(ROOT)}/docs/shop/python shop && cd shop && cp {quote(ROOT)}/sdk/python/"
                                 "{examples/account,tests/mistakes}.py . && mypy --strict . && mypy --strict -p troupe"))
         reader.finish()

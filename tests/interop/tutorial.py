@@ -1,11 +1,13 @@
-"""Types the tutorial of an SDK as printed, with two stand-ins: the download, and the ports of `troupe dev`."""
+"""Types the quickstart and the tutorial as printed, with two stand-ins: the download, and the node's ports."""
 import os
 import re
 import shutil
+import socket
+from collections.abc import Callable
 from pathlib import Path
 from shlex import quote
 
-from manual import Page, Reader, Staying, commands
+from manual import Command, Page, Reader, commands
 from node import ROOT, troupe, trouped
 
 
@@ -21,19 +23,29 @@ def supply_download(reader: Reader, sdk: str, name: str) -> None:
     reader.type(f"export PATH=$PATH:{quote(programs)} TROUPED={quote(os.path.abspath(trouped()))}")
 
 
-def type_page(reader: Reader, path: str) -> None:
-    """Saves the page's files, and types its commands. `troupe dev` keeps running until the reader finishes."""
-    http = "http://127.0.0.1:7480"
-    for language, content, name in Page(path).blocks:
-        if name:
-            Path(reader.type("pwd")[1][0], name).write_text(content)
-        for command in commands(content) if language in ("sh", "console") else []:
-            if command.text.startswith("troupe dev "):
-                command.text = command.text.removesuffix("&") + "-- --rpc tcp://127.0.0.1:0 --http 127.0.0.1:0"
-                reader.begin(command)
-                reader.wait(Staying.has_shown)
-                url, http = re.findall(r"is at (\w+://[\d.:]+)", "\n".join(reader.staying[-1].output()))
-                reader.type("export TROUPE_URL=" + url)
-            else:
-                command.text = command.text.replace("http://127.0.0.1:7480", http)
+def type_pages(reader: Reader, language: str, adapt: Callable[[str], str] = lambda line: line) -> None:
+    """Saves the files of both pages in ~/app, and types their commands. `adapt` returns what to type for a line."""
+    with socket.create_server(("127.0.0.1", 0)) as one, socket.create_server(("127.0.0.1", 0)) as other:
+        rpc, http = (f"127.0.0.1:{server.getsockname()[1]}" for server in (one, other))
+    ports = f"--rpc tcp://{rpc} --http {http}"
+    reader.do(Command(None, f"mkdir ~/app && cd ~/app && export TROUPE_URL=tcp://{rpc}"))
+
+    def type_page(path: str) -> None:
+        for kind, content, name in Page(path, language=language).blocks:
+            if name:
+                file = Path(reader.home, "app", name)
+                file.parent.mkdir(parents=True, exist_ok=True)
+                file.write_text(content)
+            for command in commands(content) if kind in ("sh", "console") else []:
+                text = adapt(command.text).replace("127.0.0.1:7480", http)
+                command.text = re.sub(r"^trouped ", f"trouped {ports} ", text)
+                is_dev = text.startswith("troupe dev ")
+                if is_dev:
+                    command.text = text.removesuffix("&") + f"-- {ports} > ~/dev.log 2>&1 &"
                 reader.do(command)
+                if is_dev:  # The reader waits until the worker has connected.
+                    reader.do(Command(None, "until troupe types --json | grep -q counter; do sleep .05; done"))
+
+    type_page("docs/quickstart.md")
+    reader.type("kill $!; wait $!")
+    type_page("docs/tutorial.md")

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """The TypeScript package as users get it, in empty folders outside of the checkout. Needs the npm registry.
 
-The tutorial of docs/typescript.md is typed as printed, with `troupe dev` on free ports. better-sqlite3 is compiled
+docs/quickstart.md and docs/tutorial.md are typed as printed, with the node on free ports. better-sqlite3 is compiled
 once, into build/interop. node:sqlite needs Node.js 22.13: NEWER_NODE names one if `node` is older.
 """
 import contextlib
@@ -15,11 +15,11 @@ from pathlib import Path
 from shlex import quote
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "integration"))
-from manual import Page, Reader  # noqa: E402
+from manual import Command, Page, Reader  # noqa: E402
 from node import ROOT, trouped  # noqa: E402
 from postgres import Postgres  # noqa: E402
 from sdk_typescript import run_file, run_with_node  # noqa: E402
-from tutorial import supply_download, type_page  # noqa: E402
+from tutorial import supply_download, type_pages  # noqa: E402
 
 INSTALL = ("npm", "install", "--no-audit", "--no-fund")
 
@@ -57,7 +57,17 @@ class Installed(unittest.TestCase):
         kept |= {"npm_config_update_notifier": "false"}
         reader.type("export " + " ".join(quote(f"{name}={value}") for name, value in kept.items()))
         supply_download(reader, "*.tgz", "troupe-{version}-linux-{machine}.npm.tgz")
-        type_page(reader, "docs/typescript.md")
+
+        def adapt(line: str) -> str:
+            if not line.startswith("npm install better-sqlite3"):
+                return line
+            reader.do(Command(None, line + " --ignore-scripts"))
+            compile_driver(self.home / "app")
+            return "true"
+
+        type_pages(reader, "TypeScript", adapt)
+        reader.do(Command(None, "tsc && sed -i 's/Paid: ({ guest }/Paid: ({ geust }/' seats.ts"))
+        self.assertIn("Property 'geust' does not exist", "".join(reader.type("tsc --pretty false")[1]))
         reader.finish()
 
     def test_the_package_from_git(self) -> None:
@@ -65,12 +75,11 @@ class Installed(unittest.TestCase):
         do(self.home, "env", "TROUPE_BUILD_NODE=0", *INSTALL, f"git+{Path(ROOT).as_uri()}")
         self.assertEqual([path.name for path in self.home.glob("node_modules/[!.]*")], ["troupe"])
         do(self.home, *INSTALL, "typescript", "@types/node@20", "tsx")
-        for _, content, name in Page("docs/typescript.md").blocks:
+        for _, content, name in Page("docs/tutorial.md", language="TypeScript").blocks:
             if name:
                 (self.home / name).write_text(content)
-        do(self.home, "npx", "tsc", "--strict", "--module", "nodenext", "--types", "node", "show.test.ts", "trial.ts")
-        do(self.home, "node", "trial.js")
-        run_file(f"{self.home}/show.test.js")
+        do(self.home, "npx", "tsc", "--strict", "--module", "nodenext", "--types", "node", "seats.test.ts")
+        run_file(f"{self.home}/seats.test.js")
         # As CommonJS under tsx, the functions of `unique` lead to the package's own variables.
         (self.home / "package.json").write_text('{"type": "commonjs"}')
         (self.home / "names.ts").write_text("""import { unique } from "troupe";

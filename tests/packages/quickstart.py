@@ -4,26 +4,30 @@ import re
 import shutil
 import signal
 import subprocess
+import sys
 import tempfile
 import time
 import unittest
 
 from tree import KEPT, PATIENCE, ROOT, Box, Tree, proxies, run, until
 
+sys.path.append(os.path.join(ROOT, "packaging/site"))
+import tabs  # noqa: E402
+
 APT = "apt-get update && apt-get install -y --no-install-recommends "
 CA_FILE = "/etc/ssl/certs/ca-certificates.crt"
 ONLINE = ["%s:%s:ro" % (path, path) for path in ("/etc/hosts", "/etc/resolv.conf", CA_FILE)]
-# The README assumes that the clone is ~/troupe.
+# The quickstart assumes that the clone is ~/troupe.
 CLONE = ["%s/%s:/root/troupe/%s:ro" % (ROOT, path, path) for path in ("build/dist", ".git")]
 ENV = {"HOME": "/root", "PIP_CERT": CA_FILE, "NODE_EXTRA_CA_CERTS": CA_FILE}
 
 
-def readme_lines(word: str, page: str = "README.md") -> list[str]:
-    """The lines of that code block of the page which has `troupe init` and the word."""
-    with open(os.path.join(ROOT, page)) as file:
-        blocks = re.findall(r"(?ms)^```\w+\n(.*?)^```", file.read())
-    block, = [block for block in blocks if "troupe init" in block and word in block]
-    return list(block.splitlines())
+def quickstart_lines(language: str) -> list[str]:
+    """The commands of docs/quickstart.md for one language, up to the first `troupe send`."""
+    with open(os.path.join(ROOT, "docs/quickstart.md")) as file:
+        text = file.read()
+    blocks = re.findall(r"(?ms)^```sh\n(.*?)^```", tabs.for_language(text, language))
+    return [*"".join(blocks).splitlines(), re.findall(r"(?m)^\$ (troupe send .*)", text)[0]]
 
 
 class Terminal(unittest.TestCase):
@@ -55,16 +59,16 @@ class Terminal(unittest.TestCase):
 
 
 class Cases(Terminal):
-    language: str  # as `troupe init` names it
+    language: str  # as its tabs name it
     packages: str  # of Debian
     troupe: str  # the installed launcher
     install_from_git: str
     import_sdk: str
 
-    def follow_readme(self, suite: str) -> None:
+    def follow_quickstart(self, suite: str) -> None:
         tree = Tree.bare(suite).after(APT + self.packages)
         self.type(tree, "! command -v cc gcc make")
-        *preparation, dev, send = lines = readme_lines("init " + self.language)
+        *preparation, dev, send = lines = quickstart_lines(self.language)
         self.assertLessEqual(len(lines), 5)
         start = time.monotonic()
         for line in preparation:
@@ -80,15 +84,15 @@ class Cases(Terminal):
         self.assertIn('"ok":true', done.stdout, done.stderr + box.said())
         print("%.0f s ... " % (time.monotonic() - start), end="", flush=True)
 
-    def test_the_readme_on_debian_12(self) -> None:
-        self.follow_readme("bookworm")
+    def test_the_quickstart_on_debian_12(self) -> None:
+        self.follow_quickstart("bookworm")
 
-    def test_the_readme_on_debian_13(self) -> None:
-        self.follow_readme("trixie")
+    def test_the_quickstart_on_debian_13(self) -> None:
+        self.follow_quickstart("trixie")
 
     def test_the_launcher_becomes_the_program(self) -> None:
         tree = Tree.bare().after(APT + self.packages)
-        for line in readme_lines("init " + self.language):
+        for line in quickstart_lines(self.language):
             if "troupe init" in line:
                 break
             self.type(tree, line)
@@ -114,13 +118,13 @@ class Cases(Terminal):
 
 
 class Python(Cases):
-    language, packages, troupe = "python", "python3-venv", ".venv/bin/troupe"
+    language, packages, troupe = "Python", "python3-venv", ".venv/bin/troupe"
     install_from_git = 'python3 -m venv .venv && .venv/bin/pip install "git+file://%s#subdirectory=sdk/python"'
     import_sdk = ".venv/bin/python -c 'import troupe'"
 
 
 class Node(Cases):
-    language, packages, troupe = "typescript", "nodejs npm", "node_modules/.bin/troupe"
+    language, packages, troupe = "TypeScript", "nodejs npm", "node_modules/.bin/troupe"
     install_from_git = "npm init -y && npm install git+file://%s"
     import_sdk = "node --input-type=module -e 'import \"troupe\"'"
 
@@ -130,7 +134,7 @@ class Java(Terminal):
         tree = Tree.bare().after(APT + "default-jdk-headless maven")
         shutil.copy("/etc/ssl/certs/java/cacerts", self.folder + "/upper/root")
         self.type(tree, "! command -v cc && export MAVEN_OPTS=-Djavax.net.ssl.trustStore=/root/cacerts")
-        *preparation, test, _ = readme_lines("init java", "docs/java.md")
+        *preparation, test, _, _ = quickstart_lines("Java")
         start = time.monotonic()
         for line in preparation:
             self.type(tree, line)
