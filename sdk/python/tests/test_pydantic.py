@@ -316,7 +316,7 @@ class Elsewhere(unittest.TestCase):
 
     def test_the_examples_of_the_manual_run(self) -> None:
         package = Path(__file__).resolve().parents[1]
-        blocks = re.findall(r"```python\n(.*?)```", (package / "../../docs/python-types.md").read_text(), re.S)
+        blocks = re.findall(r"```python\n(.*?)```", (package / "../../docs/python.md").read_text(), re.S)
         code = "\n".join(["from __future__ import annotations", *blocks])
         subprocess.run([sys.executable, "-B", "-c", code], cwd=package, check=True)
 
