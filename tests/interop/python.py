@@ -30,8 +30,9 @@ class Installed(unittest.TestCase):
         reader = self.reader
         supply_download(reader, "*.whl", "troupe_runtime-{version}-py3-none-linux_{machine}.whl")
         type_pages(reader, "Python")
-        reader.do(Command(None, f"cp {quote(ROOT)}/docs/code/python/tutorial.py . && pip install mypy && "
-                                "mypy --strict *.py && rm seats.db* && python tutorial.py"))
+        reader.do(Command(None, f"cp {quote(ROOT)}/docs/code/python/{{aggregates,trial,tutorial}}.py . && "
+                                "pip install mypy && mypy --strict *.py && rm seats.db* && "
+                                "python aggregates.py && python trial.py && python tutorial.py"))
         reader.do(Command(None, f"cp -r {quote(ROOT)}/docs/shop/python shop && cd shop && cp {quote(ROOT)}/sdk/python/"
                                 "{examples/account,tests/mistakes}.py . && mypy --strict . && mypy --strict -p troupe"))
         reader.finish()
