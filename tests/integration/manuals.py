@@ -30,8 +30,7 @@ PAGES += sorted(glob.glob("docs/**/*.md", root_dir=ROOT, recursive=True))
 NOT_RUN = re.compile(r"make (t|fmt|test|bench|chaos|spin|sim|explore|mutants|fuzz|check|lint|interop\S*)\b|python3 bench/|"
                      r"make (-j\d+ )?campaign-build|build/campaign/|(sudo|apt-get|docker|kubectl|nginx)\b")
 # Their commands need packages, a running shop or three machines: tests/interop and other tests here type them.
-TYPED_ELSEWHERE = {"docs/security.md", "docs/python.md", "docs/typescript.md", "docs/shop.md"}
-TYPED_ELSEWHERE |= {"docs/quickstart.md", "docs/tutorial.md"}
+TYPED_ELSEWHERE = {"docs/security.md", "docs/quickstart.md", "docs/tutorial.md", "docs/shop.md"}
 MAKE_RUN = "trouped --data run/data --roles write,view"
 # What systemd does with the unit that `make install` puts in place.
 SYSTEMCTL = r"""
@@ -132,7 +131,10 @@ class Manuals(unittest.TestCase):
         path = ":".join([os.path.dirname(trouped()), os.path.dirname(troupe()), "/usr/bin"])
         reader.type(f"export PATH={shlex.quote(path)}:$PATH PYTHONPATH={shlex.quote(ROOT)}/sdk/python "
                     "PYTEST_PLUGINS=troupe_pytest PYTHONDONTWRITEBYTECODE=1; pytest() { python3 -m pytest; }")
-        type_pages(reader, "Python", lambda line: "true" if re.match("python3 -m venv |pip ", line) else line)
+        left_out = "^python3 -m venv .*|^pip .*"
+        if reader.type("python3 -c 'import pytest'")[0] != 0:  # `make test` does not install it.
+            left_out += "|(python3 -m )?pytest.*"
+        type_pages(reader, "Python", lambda line: re.sub(left_out, "true", line))
 
     def test_the_tutorial_shows_the_files_of_its_folder(self):
         shown = {name: content for _, content, name in Page("docs/c-tutorial.md").blocks if name}

@@ -78,7 +78,9 @@ class Installed(unittest.TestCase):
         for _, content, name in Page("docs/tutorial.md", language="TypeScript").blocks:
             if name:
                 (self.home / name).write_text(content)
-        do(self.home, "npx", "tsc", "--strict", "--module", "nodenext", "--types", "node", "seats.test.ts")
+        shutil.copy(f"{ROOT}/docs/code/typescript/trial.ts", self.home)
+        do(self.home, "npx", "tsc", "--strict", "--module", "nodenext", "--types", "node", "seats.test.ts", "trial.ts")
+        do(self.home, "node", "trial.js", TROUPED=os.path.abspath(trouped()))
         run_file(f"{self.home}/seats.test.js")
         # As CommonJS under tsx, the functions of `unique` lead to the package's own variables.
         (self.home / "package.json").write_text('{"type": "commonjs"}')

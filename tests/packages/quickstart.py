@@ -25,9 +25,8 @@ ENV = {"HOME": "/root", "PIP_CERT": CA_FILE, "NODE_EXTRA_CA_CERTS": CA_FILE}
 def quickstart_lines(language: str) -> list[str]:
     """The commands of docs/quickstart.md for one language, up to the first `troupe send`."""
     with open(os.path.join(ROOT, "docs/quickstart.md")) as file:
-        text = file.read()
-    blocks = re.findall(r"(?ms)^```sh\n(.*?)^```", tabs.for_language(text, language))
-    return [*"".join(blocks).splitlines(), re.findall(r"(?m)^\$ (troupe send .*)", text)[0]]
+        before, send, _ = re.split(r"(?m)^\$ (troupe send .*)", tabs.for_language(file.read(), language), maxsplit=1)
+    return [*"".join(re.findall(r"(?ms)^```sh\n(.*?)^```", before)).splitlines(), send]
 
 
 class Terminal(unittest.TestCase):
