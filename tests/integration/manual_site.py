@@ -1,0 +1,105 @@
+#!/usr/bin/env python3
+"""Builds the site of the manual as `make docs` does, and checks its links, its sizes and how it looks."""
+import functools
+import html.parser
+import http.server
+import os
+import re
+import subprocess
+import sys
+import tempfile
+import threading
+import unittest
+import urllib.parse
+from pathlib import Path
+
+from browser import Browser
+from node import ROOT
+
+SOURCES = Path(ROOT, "packaging/site")
+sys.path.insert(0, str(SOURCES))
+import metrics  # noqa: E402
+import sizes  # noqa: E402
+import snippets  # noqa: E402
+import tabs  # noqa: E402
+
+
+class Links(html.parser.HTMLParser):
+    def __init__(self, path):
+        super().__init__()
+        self.ids, self.targets = {""}, set()
+        self.feed(path.read_text())
+
+    def handle_starttag(self, tag, attributes):
+        for name, value in attributes:
+            if name == "id":
+                self.ids.add(value)
+            elif name in ("href", "src"):
+                self.targets.add(value)
+
+
+class Quiet(http.server.SimpleHTTPRequestHandler):
+    def log_message(self, *_):
+        pass
+
+
+class Pages(unittest.TestCase):
+    def test_examples_and_metrics_are_up_to_date(self):
+        stale = [page.name for page in snippets.pages() if snippets.refreshed(page) != page.read_text()]
+        stale += ["metrics.md"] * (Path(ROOT, "docs/metrics.md").read_text() != metrics.generate())
+        self.assertEqual(stale, [], "run `make docs`")
+
+    def test_the_menu_has_every_page_once(self):
+        listed = [page.name for pages in sizes.sections().values() for page in pages if page.exists()]
+        self.assertCountEqual(listed, [page.name for page in Path(ROOT, "docs").glob("*.md")])
+
+    def test_the_readme_and_the_guides_are_short(self):
+        self.assertLessEqual(Path(ROOT, "README.md").stat().st_size, sizes.README_MAX)
+        self.assertEqual([page.name for page in sizes.guides() if sizes.size(page) >= sizes.PAGE_MAX], [])
+
+
+class Site(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.folder = Path(cls.enterClassContext(tempfile.TemporaryDirectory(prefix="troupe-test-")))
+        subprocess.run(["/usr/bin/python3", "-B", "-m", "mkdocs", "build", "--strict", "-f", SOURCES / "mkdocs.yml",
+                        "-d", cls.folder], check=True)
+        server = cls.enterClassContext(
+            http.server.ThreadingHTTPServer(("127.0.0.1", 0), functools.partial(Quiet, directory=cls.folder)))
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        cls.addClassCleanup(server.shutdown)
+        cls.url = "http://127.0.0.1:%d/" % server.server_port
+        cls.browser = cls.enterClassContext(Browser())
+
+    def test_no_link_is_broken(self):
+        read, broken = functools.cache(Links), []
+        for page in set(self.folder.glob("*.html")) - {self.folder / "404.html"}:
+            for link in map(urllib.parse.urlsplit, read(page).targets):
+                target = Path(os.path.normpath(self.folder / link.path)) if link.path else page
+                if not link.scheme and not (target.exists() and (
+                        not link.fragment or urllib.parse.unquote(link.fragment) in read(target).ids)):
+                    broken.append(f"{page.name}: {link.geturl()}")
+        self.assertEqual(sorted(broken), [])
+
+    def test_no_markdown_is_left_unrendered(self):
+        for page in self.folder.glob("*.html"):
+            prose = re.sub(r"<code.*?</code>", "", page.read_text(), flags=re.S)
+            self.assertEqual(re.findall(r'(?m)```.*|\|---.*|^=== ".*|\]\(\S+\.md.*', prose), [], page.name)
+
+    def test_the_chosen_language_holds_on_other_pages(self):
+        self.browser.emulate(1280, 800)
+        self.browser.open(self.url + "aggregates.html")
+        self.browser.click(".tabbed-labels label:nth-child(%d)" % (tabs.LANGUAGES.index("Java") + 1))
+        self.browser.open(self.url + "processes.html")
+        self.assertEqual(self.browser.run("return document.querySelector('.tabbed-set > :checked').labels[0].innerText"),
+                         "Java")
+
+    def test_pages_fit_a_phone(self):
+        self.browser.emulate(360, 740)
+        for name in "index", "tutorial", "concepts", "limits":
+            self.browser.open(f"{self.url}{name}.html")
+            self.assertLessEqual(self.browser.run("return document.documentElement.scrollWidth"), 360, name)
+
+
+if __name__ == "__main__":
+    unittest.main()
