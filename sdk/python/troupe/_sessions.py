@@ -130,7 +130,8 @@ class Sessions:
                 if self._named.get(to, node) not in self._open:  # Else the node is served under another address.
                     with contextlib.closing(await Link.open(to, _SECONDS, self._credentials)) as link:
                         node, session, timers = await self._greet(link)
-                        tries, said, self._welcomed = 0, "", True
+                        tries = tries if node in self._open else 0  # A load balancer may lead to a served node.
+                        said, self._welcomed = "", True
                         self._shut.discard(to)
                         await self._serve(link, to, node, session, timers)
             except (OSError, Unauthenticated, Forbidden) as error:

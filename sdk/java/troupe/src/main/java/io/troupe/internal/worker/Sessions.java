@@ -157,7 +157,8 @@ public final class Sessions {
             try {
                 if (!open.keySet().containsAll(listed.isEmpty() ? List.of(node) : listed)) {
                     node = connect(address, 0);
-                    attempts = 0;
+                    // If that node still has a session, this address has only led to it again.
+                    attempts = open.containsKey(node) ? attempts : 0;
                     logged = "";
                 }
             } catch (IOException | UncheckedIOException | TroupeException e) {
