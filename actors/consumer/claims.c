@@ -488,7 +488,11 @@ struct ac_consumer *ac_claims_admit(struct ac_consumers *host, const char *name,
 				? NULL
 				: claims_holder(consumer->entry, &claim);
 		bool same = consumer->entry->generation == key.generation;
-		if (holder != NULL && (same || holder->version == claim.version)) {
+		/* An entry from ac_claims_note_unfinished has only inherited releases. */
+		const bool is_inherited =
+			consumer->entry->rebuilding && consumer->entry->created_ms == 1;
+		if (holder != NULL &&
+			((same && !is_inherited) || holder->version == claim.version)) {
 			claims_reject(consumer, holder, &claim, call);
 			return NULL;
 		}
@@ -558,12 +562,22 @@ static bool claims_is_in_use(const struct ac_consumer *consumer)
 	return consumer->owner_count > 0 || session != NULL;
 }
 
+static bool claims_has_live_tables(const struct ac_consumer *consumer)
+{
+	const struct ac_consumer *other = TAILQ_FIRST(&consumer->host->consumers);
+	while (other != NULL && (other == consumer || other->entry->rebuilding ||
+					!ac_claims_is_of(other, consumer->entry))) {
+		other = TAILQ_NEXT(other, in_host);
+	}
+	return other != NULL;
+}
+
 /* Returns true if the projection `idle`, which has no workers, is superseded by `other`. Within one
  * database, the live tables supersede earlier live tables. Only a later generation supersedes a
  * rebuild: until then its tables exist, or are just being swapped in, and the entry tells which
  * erasures they may have missed. Tables in another database supersede `idle` only if they were
  * registered after its workers had gone, because a projection may serve several databases at once
- * on purpose. */
+ * on purpose. A rebuild then stays as long as the live tables beside it do. */
 static bool claims_replaces(const struct ac_consumer *other, const struct ac_consumer *idle)
 {
 	if (!other->entry->projection || !claims_is_in_use(other) || ac_consumer_is_outlet(other) ||
@@ -581,7 +595,8 @@ static bool claims_replaces(const struct ac_consumer *other, const struct ac_con
 		return idle->entry->rebuilding ? other->entry->generation > idle->entry->generation
 					       : !other->entry->rebuilding;
 	}
-	return other->created > idle->heard;
+	return other->created > idle->heard &&
+	       !(idle->entry->rebuilding && claims_has_live_tables(idle));
 }
 
 void ac_claims_forget_replaced(struct ac_consumer *consumer)

@@ -175,8 +175,11 @@ struct ac_nearby_owner ac_subjects_find_nearby(struct ac_subjects *subjects,
 	const Troupe__Work__Personal *mark, const struct ac_value *value)
 {
 	const struct ac_by by = ac_mark_by(mark);
-	const bool may_be_key = by.place == AC_BY_NEAREST && value->is_in_map;
-	struct ac_nearby_owner found = {.kind = AC_NEARBY_CERTAIN};
+	struct ac_nearby_owner found = {.kind = AC_NEARBY_KEY};
+	if (by.place == AC_BY_NEAREST && value->is_in_map &&
+		ac_subjects_read_owner(subjects, mark, value->parent, &found.owner)) {
+		return found;
+	}
 	for (const struct ac_value *at = value; at != NULL && by.place != AC_BY_TOP;
 		at = at->outer) {
 		if (at->is_in_map) {
@@ -193,11 +196,7 @@ struct ac_nearby_owner ac_subjects_find_nearby(struct ac_subjects *subjects,
 		}
 		found.level++;
 	}
-	if (may_be_key && ac_subjects_read_owner(subjects, mark, value->parent, &found.owner)) {
-		found.kind = AC_NEARBY_KEY;
-	} else if (by.place != AC_BY_LEVEL) {
-		found.kind = AC_NEARBY_NONE;
-	}
+	found.kind = by.place == AC_BY_LEVEL ? AC_NEARBY_CERTAIN : AC_NEARBY_NONE;
 	return found;
 }
 

@@ -21,6 +21,7 @@
 #include "persistence/sweep/sweep_pace.h"
 #include "proto/pack.h"
 #include "proto/troupe.pb-c.h"
+#include "proto/utf8.h"
 #include "proto/validate.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/container.h"
@@ -141,6 +142,12 @@ static void run_conclude(struct run *run, rt_err result)
 			result != RT_OK ? 1 : run->plan.counts.spared;
 	}
 	ac_doubts_add(&run->plan);
+	/* A text that was cut within a character would make the whole report invalid. */
+	char *const texts[] = {run->plan.warnings, run->plan.spared_why, run->plan.pending_why,
+		run->plan.awaited_why, run->plan.info.text};
+	for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
+		pr_utf8_sanitize(texts[i], strlen(texts[i]));
+	}
 	for (const char *line = run->plan.warnings; line[0] != '\0' && !run->request->dry_run;
 		line += strcspn(line, "\n") + 1) {
 		rt_log(RT_LOG_WARN, "sweep", "shard %u: %.*s", run->shard->index,

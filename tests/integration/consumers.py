@@ -555,6 +555,18 @@ class Claims(OneNode):
         self.projector(Database(), generation=2, outdated=True, problem="version 2 is live", replaces=old.session)
         self.assertEqual(self.listed("totals")[-1]["created_ms"], created_ms)
 
+    def test_another_database_does_not_replace_an_abandoned_rebuild(self):
+        self.projector(Database(), unfinished=2)
+        self.projector(Database("other"))
+        self.projector(Database(""), name="probe", problem="no database").report(leave=True)
+        until(self, lambda: self.listed("probe") == [])
+        self.assertEqual([one["generation"] for one in self.listed("totals") if one["rebuilding"]], [2])
+
+    def test_a_rebuild_that_another_release_has_reported_admits_its_own_worker(self):
+        self.projector(Database(), version=3, types=["note"], problem="the rebuild was aborted")
+        self.projector(Database(), version=3, types=["note"], problem="the rebuild was aborted", unfinished=3)
+        self.projector(Database(), generation=3, version=2, types=["calc"], rebuilding=True)
+
     def test_tables_whose_position_is_not_known_are_not_taken_for_new(self):
         self.projector(Database(), problem="the database is locked")
         self.assertEqual(int(self.listed("totals")[0]["created_ms"]), 1)

@@ -51,8 +51,8 @@ def tearDownModule():
     work_module.tearDownModule()
 
 
-def aggregate_of(made):
-    class Thing(Aggregate):
+def aggregate_of(made, name="thing"):
+    class Thing(Aggregate, name=name):
         @command
         def make(self) -> None:
             pass
@@ -275,6 +275,38 @@ class OnOneNode(unittest.TestCase):
         self.client.send("p", Pad.note())
         self.erase("user/ann")
         self.assertEqual(self.kept("pad/p"), "")
+
+    def test_a_plain_by_means_the_entry_of_the_map_that_holds_the_value(self):
+        text = Annotated[str, Personal("user", by="who")]
+        inner = make_dataclass("Inner", [("who", str), ("notes", dict[str, text])])
+        noted = make_dataclass("Noted", [("inner", inner)])
+
+        class Pad(Aggregate):
+            @command
+            def note(self) -> noted:
+                return noted(inner("ann", {"who": "bob", "door": "bob-note"}))
+
+            def evolve(self, event: noted) -> None:
+                pass
+
+        self.start(types=[Pad])
+        self.client.send("p", Pad.note())
+        self.erase("user/bob")
+        self.assertEqual(self.kept("pad/p"), "")
+
+    def test_a_warning_that_is_cut_within_a_character_fails_no_erasure(self):
+        self.start(types=[Order])
+        self.place("o", "42")
+        for pad in "a", "aa":  # One of the two lengths puts the cut into a character.
+            first = make_dataclass("First", [(name, str) for name in [pad, *("ö" * n for n in range(20, 31))]])
+            second = make_dataclass("Second", [("name", Annotated[str, Personal("customer")])])
+            event(name="Made")(first)
+            event(name="Made", version=2, upcast={1: lambda _: {"name": ""}},
+                  personal={1: {"name": Personal("customer")}})(second)
+            for made in first, second:
+                with self.worker(aggregate_of(made, name="t" + str(len(pad)))):
+                    pass
+            self.assertIn(f"warning: t{len(pad)}: version 1 of Made lacks", self.erase("customer/42").err)
 
     def test_no_two_entities_get_the_same_stand_in(self):
         self.start()
@@ -541,7 +573,7 @@ class OnOneNode(unittest.TestCase):
             with release(**slip):
                 code = REFUSED if "by" in slip else DONE  # With the wrong id, no event names the person.
                 for result in self.call("erase", "user/ann", "--find"), self.erase("user/ann", code=code):
-                    self.assertRegex(result.err, "warning: card: .*version 1 of Registered.* fields who, surname, contact")
+                    self.assertRegex(result.err, "warning: card: version 1 of Registered.* who, surname, contact")
                     self.assertIn(said, result.err)
                     self.assertCountEqual(result.err.splitlines(), set(result.err.splitlines()))
         self.assertNotIn("warning", self.erase("customer/42").err)

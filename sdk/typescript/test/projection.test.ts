@@ -119,6 +119,15 @@ test("an operator aborts a rebuild, and starts it again", async () => {
   });
 });
 
+test("a worker reports an abandoned rebuild that the cluster has forgotten", async () => {
+  const old = journal("left").into(database);
+  await working([counter("left"), old], async () => old.reached(await add("left", 1)));
+  await working([journal("left", { version: 2 }, () => assert.fail()).into(database)], (logged) => logged(/stops at/));
+  await until(async () => (await verb("remove", "left")).includes("no worker has joined"));
+  await working([old], () => until(async () => /"rebuild":\{"generation":2,/.test(await verb("status", "left"))));
+  await verb("remove", "left");
+});
+
 test("tables of migrations are rebuilt beside the live ones, and one that is not named is not written", async () => {
   await script(`CREATE TABLE made (place INT, n INT PRIMARY KEY); CREATE TABLE unnamed (n INT);
     CREATE TABLE stars (n INT REFERENCES made ON DELETE CASCADE)`);

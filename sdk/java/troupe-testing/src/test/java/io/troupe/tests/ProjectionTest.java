@@ -38,6 +38,7 @@ import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.Semaphore;
+import java.util.function.BooleanSupplier;
 import java.util.function.Supplier;
 import org.junit.jupiter.api.Assumptions;
 import org.junit.jupiter.api.Test;
@@ -245,6 +246,33 @@ class ProjectionTest {
             assertEquals("[[1], [2]]", rows());
             Support.until("the swap has cleared the error", () -> !troupe(
                     bed.node().url(), "projection", "status", "sums").contains("second connection"));
+        }
+    }
+
+    @Projection(value = "sums", version = 2, setup = SETUP, reset = "DROP TABLE sums")
+    @Follows(Purse.class)
+    static class Stuck extends Sums {
+        Stuck() {
+            poison = 1;
+        }
+    }
+
+    @Test
+    void aWorkerReportsAnAbandonedRebuildThatTheClusterHasForgotten() {
+        open("sqlite");
+        var first = new JdbcProjection(new Sums(), url);
+        BooleanSupplier isRebuilding = () -> troupe(bed.node().url(), "projection", "status", "sums", "--json")
+                .contains("\"rebuilding\":true");
+        try (Worker worker = serve(first)) {
+            first.await(add("a", 1), PATIENCE);
+        }
+        try (Worker worker = serve(new JdbcProjection(new Stuck(), url))) {
+            Support.until("the rebuild has begun", isRebuilding);
+        }
+        Support.until("the projection is removed", () -> troupe(bed.node().url(), "projection", "remove", "sums")
+                .contains("no worker has joined"));
+        try (Worker worker = serve(first)) {
+            Support.until("the rebuild is known again", isRebuilding);
         }
     }
 
