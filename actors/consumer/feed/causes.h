@@ -1,7 +1,7 @@
 /*
  * causes.h - decides how long a record waits for its causes, the events that its `depends_on`
  * names. Views in the node and projections in workers share these rules
- * (docs/projections.md#behaviour).
+ * (docs/rebuilding.md#behaviour).
  *
  * A record waits without limit for a cause that exists. `depends_on` is never validated, so a
  * record stops waiting for a cause that still does not exist after a time limit, or that in turn

@@ -8,7 +8,7 @@
  *     troupe_then_refused(t, "only 3 left");
  *     troupe_test_free(t);
  *
- * A test may have any number of steps. docs/c-testing.md lists the checks that the kit makes
+ * A test may have any number of steps. docs/testing.md lists the checks that the kit makes
  * automatically.
  *
  * Threads: use the kit from one thread only.
