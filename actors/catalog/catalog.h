@@ -83,7 +83,7 @@ bool ac_catalog_meets(const struct ac_registry *registry, struct ac_catalog_need
 void ac_catalog_save(const struct ac_registry *registry,
 	void (*keep)(void *arg, uint64_t seq, struct rt_bytes entry), void *arg);
 
-/* ---- limits (docs/protocol.md) ---- */
+/* ---- limits (docs/limits.md) ---- */
 /* Checks that the catalog has capacity for those of `types` that it does not have yet. `by` is the
  * name of the worker's token, or empty. Returns RT_E_FULL otherwise; `info` then names the limit
  * and the remedy. */

@@ -457,7 +457,7 @@ static rt_err personal_check_versions(const Troupe__Work__Type *type,
 			return rt_errinfo_set(info, RT_E_INVAL,
 				"event \"%s\" has personal fields, but none are declared for its "
 				"version %u; mark them under their names in that version, or "
-				"declare that it has none (docs/removing.md)",
+				"declare that it has none (docs/personal-data.md)",
 				event->name, (unsigned)version);
 		}
 	}

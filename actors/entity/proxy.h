@@ -1,6 +1,6 @@
 /*
  * proxy.h - a proxy represents, in the node, an entity state that lives in a worker
- * (docs/workers.md).
+ * (docs/worker-protocol.md).
  *
  * A proxy belongs to an entity, or to a single read of a state that no entity has (a past state, or
  * a read on a node that does not lead). Calls whose command ids are known to be new collect in the

@@ -154,7 +154,7 @@ static bool requests_check_subjects(const struct ac_registry *registry,
 			   !requests_has_kind(&marks, kind, &kinds)) {
 			ac_call_fail(call, BAD,
 				"no field of an event is marked as personal data of a "
-				"\"%.*s\"%s%.*s; see docs/removing.md",
+				"\"%.*s\"%s%.*s; see docs/personal-data.md",
 				(int)(kind.size < 40 ? kind.size : 40), subject,
 				kinds.size > 0 ? ", only of: " : "", (int)kinds.size,
 				kinds.size > 0 ? kinds.data : "");

@@ -24,9 +24,9 @@
 #define AC_CONSUMERS_REREAD     "reread"
 #define AC_CONSUMERS_CURRENT    "current"
 #define AC_CONSUMER_TYPES_MAX   16u /* most aggregate types that a Join may name */
-/* A "runner" value encodes the permissions of a projection worker's token (docs/security.md). The
- * node puts it into Join.permissions. It is 0 without a token; otherwise these flags are its low
- * bits, and the rest is a hash of the token's permissions. */
+/* A "runner" value encodes the permissions of a projection worker's token (docs/worker-tokens.md).
+ * The node puts it into Join.permissions. It is 0 without a token; otherwise these flags are its
+ * low bits, and the rest is a hash of the token's permissions. */
 #define AC_RUNNER_IS_NAMED      1u /* the token has the permission `projection NAME` */
 /* the token has the permission `work` for every aggregate type that the worker's Join call names */
 #define AC_RUNNER_WORKS         2u

@@ -1,7 +1,7 @@
 /*
  * timers.h - runs the timers, schedules and effects of a shard while this node leads it.
- * docs/timers.md and docs/effects.md describe their guarantees. Effects are a transactional outbox
- * for HTTP requests.
+ * docs/timers.md, docs/schedules.md and docs/effects.md describe their guarantees. Effects are a
+ * transactional outbox for HTTP requests.
  *
  * All three are rows in the store (persistence/index/timer_rows.h). Memory holds only the rows that
  * are due within seconds, read a page at a time, and those whose records are not indexed yet. Every

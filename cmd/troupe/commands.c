@@ -93,7 +93,9 @@ const struct tr_command tr_commands[] = {
 	{"inlet add", "NAME", "make commands of messages from Kafka or of webhooks",
 		"Each message takes effect once, in the order of its key. For Kafka, the nodes'\n"
 		"--effects-allow must list all brokers. For webhooks, their --inlet-secrets must\n"
-		"have the inlet's secret. Adding an inlet again changes its rules.\n",
+		"have the inlet's secret. Adding an inlet again changes its rules.\n"
+		"A removed Kafka inlet continues from its position. With retention rules, that\n"
+		"needs --force after 4 days, since its last messages may take effect again.\n",
 		"troupe inlet add orders --from kafka://broker:9092/orders --map rules.json\n"
 		"troupe inlet add stripe --from webhook:stripe --mapper payments --type order\n",
 		1, 1, TR_FLAG_CLIENT | TR_FLAG_INLET | TR_FLAG_JSON, tr_inlet_add},
@@ -304,8 +306,9 @@ const struct tr_command tr_commands[] = {
 		"node's machine, with --data.\n"
 		"Permissions: command TYPE/ID [NAME], query TYPE/ID [NAME], events TYPE/ID,\n"
 		"feed TYPE/ID, view PROJECTION/QUERY, work TYPE, status, projection NAME,\n"
-		"process NAME, cluster, timers, audit, tokens, backup. A * at the end of a part\n"
-		"matches any suffix.\n",
+		"process NAME, inlet NAME, erase TYPE/ID, cluster, timers, audit, tokens, backup,\n"
+		"gate, effects (which includes gate). A * at the end of a part matches any\n"
+		"suffix.\n",
 		"troupe token add admin --preset admin --data ./troupe-data\n"
 		"troupe token add shop --allow 'command order/*' --allow 'feed order' --expires "
 		"90d\n",
@@ -439,8 +442,9 @@ const struct tr_command tr_commands[] = {
 		TR_FLAG_CLIENT | TR_FLAG_ALL | TR_FLAG_JSON, tr_projection},
 	{"projection take-over", "NAME", "replace the view of a cluster that is permanently lost",
 		"After a restore, the database still holds the lost cluster's view. This command\n"
-		"replaces it with this cluster's view. It is refused while the other cluster\n"
-		"runs.\n",
+		"replaces it with this cluster's view. A projection in workers instead keeps its\n"
+		"rows and continues, so rebuild it if events were lost. The command is refused\n"
+		"while the other cluster runs.\n",
 		"troupe projection take-over account_list --wait\n", 1, 1,
 		TR_FLAG_CLIENT | TR_FLAG_DATABASE | TR_FLAG_WAIT | TR_FLAG_JSON,
 		tr_projection_rebuild},

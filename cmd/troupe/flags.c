@@ -125,7 +125,7 @@ const struct tr_flag tr_flags[] = {
 		"in a topic: beginning, end, or a time such as 2026-11-29T12:00:00Z (default: "
 		"beginning)"},
 	{"force", TR_SWITCH, AT(force), TR_FLAG_INLET, NULL,
-		"accept types and commands that are not deployed yet"},
+		"accept undeployed types and commands, and a removed inlet's old position"},
 	{"all", TR_SWITCH, AT(all), TR_FLAG_MESSAGES, NULL, "all parked messages"},
 	{"force", TR_SWITCH, AT(force), TR_FLAG_OUTLET, NULL,
 		"accept types and events that are not deployed yet"},

@@ -1,6 +1,6 @@
 /*
  * ephemeral.h - the throw-away node of tests and of `troupe dev`: its temporary data directory, and
- * the requests of the process that started it. docs/develop.md describes the protocol.
+ * the requests of the process that started it. docs/test-node.md describes the protocol.
  *
  * The parent controls the node through standard input and output. So no client can move a clock,
  * and the node stops when its parent dies, however that happens.

@@ -1,4 +1,4 @@
-# Three nodes with TLS and tokens, for callers on this machine. docs/install.md says how to use them.
+# Three nodes with TLS and tokens, for callers on this machine. See docs/containers.md.
 #
 #     docker compose -f packaging/container/compose.yaml up -d
 name: troupe

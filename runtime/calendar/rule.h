@@ -1,8 +1,8 @@
 /*
  * rule.h - parses the rule of a schedule and computes when the schedule fires next.
  *
- * A rule is "every 15m", "daily 02:30 Europe/Berlin", a cron expression or the like. docs/timers.md
- * has the syntax, and says what happens when daylight saving time begins or ends.
+ * A rule is "every 15m", "daily 02:30 Europe/Berlin", a cron expression or the like.
+ * docs/schedules.md has the syntax, and says what happens when daylight saving time begins or ends.
  *
  * Threads:  any; a rule is immutable once it is parsed.
  * Blocking: rt_rule_parse reads the zone's file from $TZDIR or /usr/share/zoneinfo, so it must not

@@ -188,9 +188,9 @@ struct sh_work_connection {
 	uint64_t id;
 	uint64_t node; /* the node that serves the connection's sessions */
 };
-/* sh_node_work handles a worker's call of KIND_WORK (docs/workers.md); the call's `done` runs
- * exactly once, on any thread. sh_node_hung_up ends the workers' sessions on a connection that has
- * closed. Call both on the connection's thread, and neither during or after sh_node_close. */
+/* sh_node_work handles a worker's call of KIND_WORK (docs/worker-protocol.md); the call's `done`
+ * runs exactly once, on any thread. sh_node_hung_up ends the workers' sessions on a connection that
+ * has closed. Call both on the connection's thread, and neither during or after sh_node_close. */
 void sh_node_work(
 	struct sh_node *node, struct ac_call *call, struct sh_work_connection *connection);
 void sh_node_hung_up(struct sh_node *node, const struct sh_work_connection *connection);

@@ -1,5 +1,5 @@
-/* work.c - handles the calls of workers (docs/workers.md). A hello creates a session, and the
- * other calls go to their session.
+/* work.c - handles the calls of workers (docs/worker-protocol.md). A hello creates a session, and
+ * the other calls go to their session.
  *
  * A connection whose first call is "forward" belongs to the node that the call names. This node
  * then checks the token of each call, forwards the call there, and reports when the connection has

@@ -1,4 +1,4 @@
-"""A worker in standard Python: docs/workers.md by example. It serves the aggregate `counter`.
+"""A worker in standard Python: docs/worker-protocol.md by example. It serves the aggregate `counter`.
 
     python3 tests/client/troupe_worker.py tcp://127.0.0.1:7470
 

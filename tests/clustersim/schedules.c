@@ -8,7 +8,7 @@
 #include "runtime/base/assert.h"
 #include "tests/clustersim/timed.h"
 
-#define MISSED_MS 60000u /* docs/timers.md */
+#define MISSED_MS 60000u /* docs/schedules.md */
 
 static void schedules_added(
 	struct cs *cs, const struct cs_service_call *service_call, const struct cs_answer *answer)

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Two nodes cannot reach each other, while a third reaches both (docs/cluster.md, "A broken link")."""
+"""Two nodes cannot reach each other, while a third reaches both (docs/recovery.md, "A broken link")."""
 import os
 import sys
 import unittest

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""`troupe init`, `troupe dev` and `trouped --ephemeral`, used as docs/develop.md says."""
+"""`troupe init`, `troupe dev` and `trouped --ephemeral`, used as docs/develop.md and docs/test-node.md say."""
 import json
 import os
 import re

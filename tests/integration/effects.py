@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Effects from real nodes to receivers on loopback: what docs/effects.md says of those who send them.
+"""Effects from real nodes to receivers on loopback: what docs/sending-effects.md says of those who send them.
 
     python3 tests/integration/effects.py        TROUPED and TROUPE name the programs, else build/release
     EFFECTS_LONG=1 ...                          also what has to wait for a lease to end: `make chaos`

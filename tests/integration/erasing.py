@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Erasure and redaction, as an operator and an application use them (docs/removing.md)."""
+"""Erasure and redaction, as an operator and an application use them (docs/erasing.md)."""
 import asyncio
 import contextlib
 import hashlib

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""An erasure knows whose data a record is, and leaves a receipt (docs/removing.md)."""
+"""An erasure knows whose data a record is, and leaves a receipt (docs/erasing.md)."""
 import itertools
 import os
 import sys

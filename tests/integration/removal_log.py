@@ -1,5 +1,8 @@
 #!/usr/bin/env python3
-"""Consumers, restores, imports and schedules learn of removals however late they come (docs/removing.md)."""
+"""Consumers, restores, imports and schedules learn of removals however late they come.
+
+See docs/removals-in-consumers.md and docs/restoring-erased-data.md.
+"""
 import os
 import shutil
 import sys

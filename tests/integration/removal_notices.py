@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""A projection that lacks the notice of a removal never counts as told (docs/removing.md)."""
+"""A projection that lacks the notice of a removal never counts as told (docs/removals-in-consumers.md)."""
 import os
 import sqlite3
 import sys

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The node compares the states in workers with replays (docs/changing.md). The digests miss each of these changes."""
+"""The node compares the states in workers with replays (docs/snapshots.md). The digests miss each of these changes."""
 import os
 import shutil
 import subprocess

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The node's side of docs/workers.md, with the worker of tests/client and with one that the test moves by hand."""
+"""The node's side of docs/worker-protocol.md, with the worker of tests/client and one that the test moves by hand."""
 import contextlib
 import json
 import os

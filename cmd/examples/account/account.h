@@ -6,7 +6,7 @@
  *         command. Amounts must be positive. The balance never becomes negative or overflows int64.
  *         A refusal for insufficient funds carries the balance in its reply. The credit and the
  *         reversal of a transfer are idempotent, even if the command is repeated after its command
- *         id has left the deduplication window (see docs/processes.md).
+ *         id has left the deduplication window (see docs/running-sagas.md).
  * Memory: The state holds counters and the newest ACCOUNT_LEDGER_KEPT ledger entries, 16 bytes
  *         each. Older entries exist only in the entity's event stream. The state also remembers the
  *         accounts that most recently paid into this account (see payers.h).

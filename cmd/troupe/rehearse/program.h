@@ -1,5 +1,6 @@
 /*
- * program.h - runs a worker program, for which this process acts as the node (docs/workers.md).
+ * program.h - runs a worker program, for which this process acts as the node
+ * (docs/worker-protocol.md).
  *
  * A *turn* is one unit of work for a worker: events to apply to an entity, and optionally a request
  * for its state. The program has one session at a time. Any call that is not part of the worker

@@ -1,5 +1,5 @@
 /*
- * sweep.h - what the commands that remove data share (docs/removing.md).
+ * sweep.h - what the commands that remove data share (docs/removing.md, docs/erasing.md).
  *
  * Threads:  one.
  * Blocking: until the sweep is complete. Interrupting the command does not stop the sweep.

@@ -1,5 +1,5 @@
 /* sessions.c - the child process that runs aggregates. It keeps a session with each node, on one
- * thread (docs/workers.md). */
+ * thread (docs/worker-protocol.md). */
 #include <inttypes.h>
 #include <signal.h>
 #include <sys/signalfd.h>

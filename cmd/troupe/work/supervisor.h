@@ -1,9 +1,9 @@
 /*
  * supervisor.h - runs a group of identical workers in any language, and reports their health.
  *
- * Each worker sends heartbeats (docs/workers.md). They are UDP datagrams on the loopback interface,
- * because a launcher such as npx closes inherited descriptors, and a container may have no
- * writable directory. A random key for each start keeps other processes from forging them.
+ * Each worker sends heartbeats (docs/worker-protocol.md). They are UDP datagrams on the loopback
+ * interface, because a launcher such as npx closes inherited descriptors, and a container may have
+ * no writable directory. A random key for each start keeps other processes from forging them.
  *
  * Threads: the process must have only one.
  */

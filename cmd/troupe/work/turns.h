@@ -1,6 +1,6 @@
 /*
  * turns.h - runs aggregates written in C on the turns that a node sends. A *turn* is one unit of
- * work for an entity: events to apply, then commands and queries (docs/workers.md).
+ * work for an entity: events to apply, then commands and queries (docs/worker-protocol.md).
  *
  * Threads: one.
  * Failure: if a module's code faults (fault.h), the command or query gets INTERNAL, or the history

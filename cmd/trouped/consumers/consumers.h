@@ -36,7 +36,7 @@ void td_consumers_free(struct td_consumers *consumers);
 /* Requests a fresh list of consumers from the meta group's leader for the cache, unless such a
  * request is in flight. Call it every second. */
 void td_consumers_refresh(struct td_consumers *consumers);
-/* Returns the "consumers" array of the node's status (docs/operate.md); the caller owns it. The
+/* Returns the "consumers" array of the node's status (docs/monitoring.md); the caller owns it. The
  * array has the consumers of workers, from the cache, followed by the node's own, which are read
  * from "threads" and "projections" in `status`. */
 json_t *td_consumers_list(struct td_consumers *consumers, const json_t *status);

@@ -1,5 +1,6 @@
 /*
- * effects.h - the effects role: the sending side of the transactional outbox (docs/effects.md).
+ * effects.h - the effects role: the sending side of the transactional outbox
+ * (docs/sending-effects.md).
  *
  * It leases due effects from the leaders of the shards, sends their HTTP requests, and reports the
  * results. It stores nothing: if the node dies, its leases expire and the leaders hand the effects

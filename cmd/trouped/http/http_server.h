@@ -5,7 +5,7 @@
  * Threads:  call open, use_threads, stop and close from one thread that is not a shard thread. The
  *           server's own thread accepts connections and serves the requests that may take long.
  *           Connections that send commands and queries move to the shard threads.
- * Limits:   TD_CONNECTIONS_MAX and the options below; docs/http.md says how a client sees them.
+ * Limits:   TD_CONNECTIONS_MAX and the options below; docs/limits.md says how a client sees them.
  * Blocking: close waits for the calls in flight, so the node must still complete them.
  */
 #ifndef CMD_TROUPED_HTTP_HTTP_SERVER_H

@@ -1,6 +1,6 @@
 /*
  * inlets.h - runs the cluster's inlets, which make commands of messages from Kafka and of webhooks
- * (docs/inlets.md).
+ * (docs/inlets.md, docs/kafka.md).
  *
  * A message is handled at least once, and its lasting command id (persistence/store.h) lets it take
  * effect only once. It is sent only after the earlier messages of its key have their outcome.

@@ -1,6 +1,6 @@
 /*
  * outlets.h - runs the cluster's outlets, which publish events to Kafka and to webhooks
- * (docs/outlets.md).
+ * (docs/outlets.md, docs/kafka.md).
  *
  * Every node with the effects role joins every outlet as a consumer (proto/consumers.proto). The
  * consumer service (actors/consumer/consumers.h) gives an outlet's deliveries to one of these

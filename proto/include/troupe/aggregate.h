@@ -212,9 +212,10 @@ struct troupe_aggregate {
 	bool (*restore)(void *state, const ProtobufCMessage *snapshot);
 };
 
-/* A field of an event that holds personal data, which `troupe erase` replaces (docs/removing.md). A
- * module exports these as `const struct troupe_personal troupe_personal[]`, which ends with an
- * entry whose type is NULL. If one version of an event has an entry, each version needs one. */
+/* A field of an event that holds personal data, which `troupe erase` replaces
+ * (docs/personal-data.md). A module exports these as `const struct troupe_personal
+ * troupe_personal[]`, which ends with an entry whose type is NULL. If one version of an event has
+ * an entry, each version needs one. */
 #define TROUPE_PERSONAL_METADATA "$metadata" /* as `event`: makes `field` a metadata key */
 /* Use this as `subject`, in a module that runs in the node, to declare that a field is no longer
  * personal. Merely removing the entry from the module leaves the field personal. */

@@ -260,7 +260,7 @@ bool troupe_answer_part(
 /* Returns the index of the part that failed, or -1 if the call succeeded or failed as a whole. */
 int troupe_answer_failed_part(const struct troupe_answer *answer);
 
-/* ---- schedules (docs/timers.md) ----
+/* ---- schedules (docs/schedules.md) ----
  * These functions block and return like troupe_client_call. The response's payload is a Listing of
  * timers.proto as JSON: {"items":[{"name":"nightly","state":"waiting",...}],...}. */
 struct troupe_schedule {

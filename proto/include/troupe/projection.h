@@ -187,9 +187,10 @@ enum troupe_on_poison {
 	TROUPE_STOP = 1
 };
 
-/* Add this to a projection's `types` to be told of deleted entities (docs/removing.md). For each of
- * them, `project` then gets an event with this manifest and without a message, whatever `tag` is.
- * If this is the only item of `types`, the projection follows all types. */
+/* Add this to a projection's `types` to be told of deleted entities
+ * (docs/removals-in-consumers.md). For each of them, `project` then gets an event with this
+ * manifest and without a message, whatever `tag` is. If this is the only item of `types`, the
+ * projection follows all types. */
 #define TROUPE_DELETED "$Deleted"
 /* Like TROUPE_DELETED, for an entity whose events were erased or redacted. The payload is a JSON
  * object with the lists "seqs" (of these events), "fields" (such as "Placed.address") and

@@ -1,4 +1,7 @@
-"""Defines `Delete`, with which a command deletes its entity, and the notices for projections (docs/removing.md)."""
+"""Defines `Delete`, with which a command deletes its entity, and the notices for projections.
+
+See docs/removing.md and docs/removals-in-consumers.md.
+"""
 from __future__ import annotations
 
 from dataclasses import dataclass

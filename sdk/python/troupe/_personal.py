@@ -1,4 +1,4 @@
-"""Defines `Personal`, and finds the fields of events that it marks (docs/removing.md)."""
+"""Defines `Personal`, and finds the fields of events that it marks (docs/personal-data.md)."""
 from __future__ import annotations
 
 import contextlib

@@ -1,4 +1,4 @@
-"""Executes the turns that nodes send to a worker (docs/workers.md), and caches states within a memory budget.
+"""Executes the turns that nodes send to a worker (docs/worker-protocol.md), and caches states within a memory budget.
 
 This is the worker's hot path, and it does no I/O.
 """

@@ -1,4 +1,4 @@
-// Tells `troupe work` that the worker's event loop runs, and whether the worker is ready (docs/workers.md).
+// Tells `troupe work` that the worker's event loop runs, and whether the worker is ready (docs/worker-protocol.md).
 import { createSocket } from "node:dgram";
 
 const INTERVAL_MS = 250;

@@ -1,4 +1,5 @@
-// Sends the browser client's requests with `fetch`: deadlines, retries, and the errors for the statuses of docs/http.md.
+// Sends the browser client's requests with `fetch`: deadlines, retries, and the errors for the statuses of
+// docs/errors.md.
 import type { CallOptions } from "./calls.js";
 import * as errors from "./errors.js";
 import type { Json } from "./json.js";

@@ -1,4 +1,4 @@
-// The personal fields of events, which `troupe erase` replaces (docs/removing.md).
+// The personal fields of events, which `troupe erase` replaces (docs/personal-data.md).
 import { show } from "./schema.js";
 
 /** Says whose personal data a field of an event is. */

@@ -1,5 +1,5 @@
-// `unique`, a ready-made aggregate that gives each value at most one owner (docs/together.md). Its messages and entity
-// ids are the same as those of the Python package.
+// `unique`, a ready-made aggregate that gives each value at most one owner (docs/unique-values.md). Its messages and
+// entity ids are the same as those of the Python package.
 import { createHmac } from "node:crypto";
 import { type Aggregate, aggregate, refuse } from "./aggregate.js";
 import { BadRequest } from "./errors.js";

@@ -1,6 +1,6 @@
 package io.troupe;
 
-/** Says how a call has ended. The constants are in the order of their numbers in docs/protocol.md. */
+/** Says how a call has ended. The constants are in the order of their numbers in docs/errors.md. */
 public enum Code {
     OK,
     REFUSED,
