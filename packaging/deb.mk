@@ -1,5 +1,5 @@
 # make deb: the packages troupe and troupe-dev, into build/deb. make test-packages: they and the
-# container's files, tried in a bare Debian tree. docs/install.md has both.
+# container's files, tried in a bare Debian tree. docs/debian.md and docs/containers.md have them.
 DEB_DIR  ?= build/deb
 # The sources whose `make install` is packed.
 DEB_TREE ?= .

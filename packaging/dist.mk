@@ -1,5 +1,5 @@
 # make dist: an archive, a wheel, an npm tarball, a Maven repository and an OCI image per architecture, into build/dist.
-# make test-dist: installs and runs them in bare trees, as root. docs/install.md has both.
+# make test-dist: installs and runs them in bare trees, as root. docs/building.md has both.
 ARCHS ?= amd64 arm64
 DIST  := build/dist
 MACHINE_amd64 := x86_64

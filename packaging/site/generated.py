@@ -32,7 +32,7 @@ def outline(lines: list[str], node: ast.stmt) -> list[str]:
         end = node.lineno
     found = lines[min(one.lineno for one in [node, *node.decorator_list]) - 1:end]
     for member in node.body if isinstance(node, ast.ClassDef) else []:
-        name = getattr(member, "name", None) or getattr(getattr(member, "target", None), "id", "_")
+        name = ast.unparse(member.target) if isinstance(member, ast.AnnAssign) else getattr(member, "name", "_")
         if not name.startswith("_") or name == "__init__":
             found += [""] * hasattr(member, "name") + outline(lines, member)
     return found

@@ -4,20 +4,25 @@ from __future__ import annotations
 import json
 import os
 import re
+import shutil
 import sys
 from pathlib import Path
 from typing import Any
 
-from mkdocs.structure.files import File, Files  # type: ignore[import]
+from mkdocs.contrib import search
+from mkdocs.structure.files import File, Files
 
 sys.path.insert(0, os.path.dirname(__file__))
 import generated  # noqa: E402
+import sizes  # noqa: E402
 import tabs  # noqa: E402
 
 ROOT = generated.ROOT
 OUTSIDE = "ARCHITECTURE.md", "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md"
 # Long listings contain every word, so the search gets only their headings.
 LISTINGS = "c-api", "messages", "typescript-api", "python-api", "CHANGELOG"
+# How much a hit counts in these sections of the menu, where one in a guide counts 1 (theme/search.js).
+WEIGHTS = {"Reference": .8, "C": .7, "Internals": .5}
 
 
 def on_files(files: Files, config: Any) -> Files:
@@ -45,11 +50,19 @@ def on_page_markdown(markdown: str, page: Any, config: Any, files: Files) -> str
                   tabs.for_material(markdown))
 
 
+def on_post_page(output: str, page: Any, config: Any) -> str:
+    return re.sub(r"assets/javascripts/workers/search\.\w+\.min\.js", "search.js", output)
+
+
 def on_post_build(config: Any) -> None:
+    shutil.copy(Path(search.__file__).parent / "templates/search/lunr.js", config.site_dir)
     generated.write_javadoc(Path(config.site_dir, "javadoc"))
     path = Path(config.site_dir, "search/search_index.json")
     index = json.loads(path.read_text())
+    weights = {page.stem: WEIGHTS.get(title, 1) for title, pages in sizes.sections().items() for page in pages}
     for entry in index["docs"]:
-        if entry["location"].partition(".html")[0] in LISTINGS:
+        name = entry["location"].partition(".html")[0]
+        entry["weight"] = weights.get(name, min(WEIGHTS.values()))
+        if name in LISTINGS or "#" not in entry["location"]:
             entry["text"] = ""
     path.write_text(json.dumps(index))

@@ -91,8 +91,8 @@ class Site(unittest.TestCase):
         self.browser.open(self.url + "aggregates.html")
         self.browser.click(".tabbed-labels label:nth-child(%d)" % (tabs.LANGUAGES.index("Java") + 1))
         self.browser.open(self.url + "processes.html")
-        self.assertEqual(self.browser.run("return document.querySelector('.tabbed-set > :checked').labels[0].innerText"),
-                         "Java")
+        shown = self.browser.run("return document.querySelector('.tabbed-set > :checked').labels[0].innerText")
+        self.assertEqual(shown, "Java")
 
     def test_pages_fit_a_phone(self):
         self.browser.emulate(360, 740)

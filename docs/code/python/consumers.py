@@ -71,7 +71,8 @@ assert deliver(totals, {"o1": [Placed(250)]}, read=lambda: cache["o1"]) == 250
 
 assert payments.function({"value": {"status": "paid", "order": "o1", "cents": 5}}) == ("o1", Order.pay(5))
 assert payments.function({"value": {"status": "open"}}) is None
-assert public_orders.function({"event": "Placed", "data": {"total": 5}})["event"] == "OrderReceived"
+published = public_orders.function({"event": "Placed", "data": {"total": 5}})
+assert isinstance(published, dict) and published["event"] == "OrderReceived"
 
 with TestNode(Order, orders) as node:
     client = node.client
