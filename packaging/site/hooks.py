@@ -1,6 +1,7 @@
 """Turns the pages, which are plain Markdown in the repository, into what mkdocs needs."""
 from __future__ import annotations
 
+import html
 import json
 import os
 import re
@@ -23,6 +24,8 @@ OUTSIDE = "ARCHITECTURE.md", "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md"
 LISTINGS = "c-api", "messages", "typescript-api", "python-api", "CHANGELOG"
 # How much a hit counts in these sections of the menu, where one in a guide counts 1 (theme/search.js).
 WEIGHTS = {"Reference": .8, "C": .7, "Internals": .5}
+# The fields that the search weighs separately, for each section by its location.
+SECTIONS: dict[str, dict[str, str]] = {}
 
 
 def on_files(files: Files, config: Any) -> Files:
@@ -50,6 +53,21 @@ def on_page_markdown(markdown: str, page: Any, config: Any, files: Files) -> str
                   tabs.for_material(markdown))
 
 
+def on_page_content(content: str, page: Any, config: Any, files: Files) -> None:
+    def plain(markup: str) -> str:
+        return " ".join(html.unescape(re.sub(r"<[^>]*>", "", markup)).split())
+
+    # The page's heading, its name in the menu, and the menu's group, such as "Sagas".
+    names = [plain(title).rstrip("¶") for title in re.findall(r"<h1.*?</h1>", content)[:1]]
+    names += [page.title, *(group.title for group in page.ancestors[:-1])]
+    topic = " ".join(dict.fromkeys(" ".join(names).lower().split()))
+    parts = re.split(r'<h[1-3] id="([^"]+)".*?</h[1-3]>', content, flags=re.S)
+    for anchor, body in zip(parts[1::2], parts[2::2]):
+        pieces = re.split(r"(<pre.*?</pre>)", re.sub(r"<label.*?</label>", "", body), flags=re.S)
+        SECTIONS[f"{page.url}#{anchor}"] = {
+            "page": topic, "text": plain(" ".join(pieces[::2])), "code": plain(" ".join(pieces[1::2]))}
+
+
 def on_post_page(output: str, page: Any, config: Any) -> str:
     return re.sub(r"assets/javascripts/workers/search\.\w+\.min\.js", "search.js", output)
 
@@ -63,6 +81,7 @@ def on_post_build(config: Any) -> None:
     for entry in index["docs"]:
         name = entry["location"].partition(".html")[0]
         entry["weight"] = weights.get(name, min(WEIGHTS.values()))
+        entry.update(SECTIONS.get(entry["location"], {}))
         if name in LISTINGS or "#" not in entry["location"]:
-            entry["text"] = ""
+            entry.update(text="", code="")
     path.write_text(json.dumps(index))

@@ -35,6 +35,7 @@ nav:
       - From Temporal or DBOS: temporal.md
       - From Akka or Pekko: pekko.md
       - Comparison: comparison.md
+      - Common questions: faq.md
       - Glossary: glossary.md
   - Build:
       - Entities:

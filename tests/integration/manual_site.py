@@ -94,6 +94,31 @@ class Site(unittest.TestCase):
         shown = self.browser.run("return document.querySelector('.tabbed-set > :checked').labels[0].innerText")
         self.assertEqual(shown, "Java")
 
+    def search(self, words):
+        """Types the words into the search field, and returns the names of the pages found, the best first."""
+        self.browser.type(".md-search__input", words)
+        # A link's parameter h has the query's words, which tells these results from those of earlier keystrokes.
+        return self.browser.until("""
+            const links = [...document.querySelectorAll('.md-search-result__item > a')].map(a => new URL(a.href));
+            const typed = arguments[0], searched = links[0]?.searchParams.get('h').split(' ');
+            return searched?.every(word => typed.includes(word)) && searched.at(-1) === typed.at(-1)
+                && links.map(url => url.pathname.slice(1, -'.html'.length));
+            """, re.findall(r"\w+", words.lower()))
+
+    def test_the_search_answers_the_questions_of_users(self):
+        lines = Path(__file__).with_name("manual_questions.tsv").read_text().splitlines()
+        questions = [line.split("\t") for line in lines if not line.startswith("#")]
+        self.browser.emulate(1280, 800)
+        self.browser.open(self.url + "index.html")
+        self.browser.click(".md-search__input")
+        missed = {}
+        for _, words, pages in questions:
+            self.assertEqual([page for page in pages.split() if not (self.folder / f"{page}.html").exists()], [])
+            found = self.search(words)[:3]
+            if not set(found) & set(pages.split()):
+                missed[words] = found
+        self.assertGreaterEqual(len(questions) - len(missed), 36, missed)
+
     def test_pages_fit_a_phone(self):
         self.browser.emulate(360, 740)
         for name in "index", "tutorial", "concepts", "limits":
