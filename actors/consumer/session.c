@@ -63,10 +63,19 @@ void ac_consumer_session_end(struct ac_consumer_session *session, const char *wh
 	if (session->provisional) {
 		ac_subscription_resume(consumer);
 	}
+	/* An outdated worker's problem advises going back, which is wrong once they have all left. */
+	bool ends_error =
+		session->join->outdated && consumer->error != NULL &&
+		rt_bytes_has_prefix(rt_bytes_str(session->join->problem), consumer->error);
 	struct ac_consumer_session *other;
 	TAILQ_FOREACH (other, &consumer->sessions, in_consumer) {
 		other->share = 0;
 		other->verify = true;
+		ends_error = ends_error && !other->join->outdated;
+	}
+	if (ends_error) {
+		free(consumer->error);
+		consumer->error = NULL;
 	}
 	consumer->owner_count = 0;
 	ac_consumer_wake(consumer);

@@ -555,6 +555,13 @@ class Claims(OneNode):
         self.projector(Database(), generation=2, outdated=True, problem="version 2 is live", replaces=old.session)
         self.assertEqual(self.listed("totals")[-1]["created_ms"], created_ms)
 
+    def test_the_problem_of_outdated_workers_goes_with_the_last_of_them(self):
+        self.projector(Database(), generation=2, version=2)
+        for old in [self.projector(Database(), generation=2, outdated=True, problem="go back") for _ in range(2)]:
+            self.assertEqual(self.listed("totals")[0]["error"], "go back")
+            old.report(leave=True)
+        until(self, lambda: self.listed("totals")[0]["error"] == "")
+
     def test_another_database_does_not_replace_an_abandoned_rebuild(self):
         self.projector(Database(), unfinished=2)
         self.projector(Database("other"))
