@@ -96,7 +96,8 @@ class Site(unittest.TestCase):
 
     def search(self, words):
         """Types the words into the search field, and returns the names of the pages found, the best first."""
-        self.browser.type(".md-search__input", words)
+        self.browser.run("document.querySelector('.md-search__input').value = arguments[0]", words[:-1])
+        self.browser.keys(words[-1])  # Each key starts a search.
         # A link's parameter h has the query's words, which tells these results from those of earlier keystrokes.
         return self.browser.until("""
             const links = [...document.querySelectorAll('.md-search-result__item > a')].map(a => new URL(a.href));
