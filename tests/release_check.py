@@ -13,6 +13,7 @@ import re
 import subprocess
 import sys
 import time
+from collections.abc import Callable
 from pathlib import Path
 from typing import TypedDict
 
@@ -41,7 +42,7 @@ CHECKS = {
     "mutants": "make mutants",
     "sim": 'make sim SEEDS=100000 JOBS="$(nproc)"',
     "chaos": "make chaos"}
-SKIPPED = re.compile(r"^\S.*: skipped\b.*|^OK \(skipped=\d+\)|^.*\bSKIPPED\b.*", re.M)
+SKIPPED = re.compile(r"^\S.*: skipped\b.*|^.*\bskipped=[1-9].*|^.*\bSKIPPED\b.*", re.M)
 
 
 class Result(TypedDict):
@@ -64,8 +65,15 @@ def run(command: str, commit: str, log: Path) -> Result:
             "said": skipped[0] if skipped and code == 0 else "".join(lines[-1:])}
 
 
-def check(checks: dict[str, str], wanted: list[str], commit: str, folder: Path) -> bool:
-    """Runs the wanted checks that have not passed, and prints the table of all. `commit` is empty if there is none."""
+def current_commit() -> str:
+    """Returns "" if there are uncommitted changes."""
+    is_changed = subprocess.check_output(["git", "status", "--porcelain"])
+    return "" if is_changed else subprocess.check_output(["git", "rev-parse", "HEAD"], text=True).strip()
+
+
+def check(checks: dict[str, str], wanted: list[str], folder: Path, read_commit: Callable[[], str]) -> bool:
+    """Runs the wanted checks that have not passed, and prints the table of all."""
+    commit = read_commit()
     folder.mkdir(parents=True, exist_ok=True)
     saved = folder / "results.json"
     earlier: dict[str, Result] = json.loads(saved.read_text()) if saved.exists() else {}
@@ -77,7 +85,11 @@ def check(checks: dict[str, str], wanted: list[str], commit: str, folder: Path) 
 
     for name in [name for name in wanted if not has_passed(name)]:
         print(f"{name}: {checks[name]} > {folder / name}.log", flush=True)
-        results[name] = run(checks[name], commit, folder / f"{name}.log")
+        result = run(checks[name], commit, folder / f"{name}.log")
+        if read_commit() != commit:
+            print(f"the sources have changed during the check {name}; start again")
+            return False
+        results[name] = result
         (folder / "new.json").write_text(json.dumps(results, indent=1))
         (folder / "new.json").replace(saved)
     print(f"\n| check of {commit[:8] or 'uncommitted changes'} | outcome | minutes | last line |\n|---|---|---|---|")
@@ -103,9 +115,7 @@ def main() -> int:
     os.chdir(processes.ROOT)
     os.environ.update(TROUPE_CONTEXT="none", PYTHONDONTWRITEBYTECODE="1")
     processes.exit_on_signals()
-    is_changed = subprocess.check_output(["git", "status", "--porcelain"])
-    commit = "" if is_changed else subprocess.check_output(["git", "rev-parse", "HEAD"], text=True).strip()
-    return 0 if check(CHECKS, args.names or list(CHECKS), commit, Path("build/release-check")) else 1
+    return 0 if check(CHECKS, args.names or list(CHECKS), Path("build/release-check"), current_commit) else 1
 
 
 if __name__ == "__main__":

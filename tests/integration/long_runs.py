@@ -27,7 +27,7 @@ class LongRuns(unittest.TestCase):
         """Returns whether all have passed, which have run, and the outcomes in the table."""
         (self.folder / "ran").write_text("")
         with contextlib.redirect_stdout(io.StringIO()) as out:
-            passed = release_check.check(self.checks, list(names or self.checks), commit, self.folder)
+            passed = release_check.check(self.checks, list(names or self.checks), self.folder, lambda: commit)
         return passed, (self.folder / "ran").read_text().split(), re.findall(r"(?m)^\| \w+ \| (.*?) \|", out.getvalue())
 
     def test_a_second_run_repeats_only_what_has_not_passed(self):
@@ -39,6 +39,15 @@ class LongRuns(unittest.TestCase):
         self.check("a")
         for commit in "b", "", "":
             self.assertEqual(self.check(commit, "good"), (True, ["good"], ["passed", "not run", "not run"]))
+
+    def test_a_result_does_not_count_if_the_sources_changed_meanwhile(self):
+        with contextlib.redirect_stdout(io.StringIO()):
+            self.assertFalse(release_check.check(self.checks, ["good"], self.folder, iter("ab").__next__))
+        self.assertEqual(self.check("a", "good")[1], ["good"])
+
+    def test_each_runners_way_of_skipping_is_noticed(self):
+        for line in "OK (skipped=2)", "models not verified, skipped=1", "power cut: SKIPPED, 3 s":
+            self.assertRegex(line, release_check.SKIPPED)
 
     def test_every_check_names_targets_and_scripts_that_exist(self):
         commands = "\n".join(release_check.CHECKS.values())
