@@ -62,6 +62,10 @@ class Aggregates(unittest.TestCase):
             worker = cls.enterClassContext(subprocess.Popen(program, cwd=cls.folder, env=cls.env))
             cls.addClassCleanup(worker.kill)
         cls.addClassCleanup(Worker(node.url, Odd(), patience_ms=60000).close)
+        old = {"type": "notebook", "id": "old", "seq": 1, "event": "NoteCreated", "version": 1, "timeMs": 10**12,
+               "data": {"note_id": "n", "subject": "s", "body": "b"}}  # The node upcasts it when it is read.
+        pathlib.Path(cls.folder, "old.jsonl").write_text(json.dumps(old) + "\n")
+        cls().exits(0, troupe(), "import", "old.jsonl")
         for name in ("basket", "parcel"):
             until(cls(), lambda: cls.execute(troupe(), "describe", name).returncode == 0, 120)
 
@@ -79,7 +83,8 @@ class Aggregates(unittest.TestCase):
 
 class Generated(Aggregates):
     def test_typescript_calls_python_and_c(self) -> None:
-        self.exits(0, troupe(), "generate", "typescript", "odd", "basket", "account", "parcel", "--out", "types.ts")
+        self.exits(0, troupe(), "generate", "typescript", "odd", "basket", "account", "parcel", "notebook",
+                   "--out", "types.ts")
         self.exits(0, troupe(), "generate", "typescript", "basket", "--bigint", "--out", "big.ts")
         self.exits(0, "tsc", "--strict", "--noUnusedLocals", "--target", "es2022", "--lib", "es2022", "--module",
                    "node16", "--skipLibCheck", "--typeRoots", "none",
@@ -87,7 +92,8 @@ class Generated(Aggregates):
         self.exits(0, "node", "caller.js")
 
     def test_python_calls_typescript_and_c(self) -> None:
-        self.exits(0, troupe(), "generate", "python", "odd", "basket", "account", "parcel", "--out", "shop.py")
+        self.exits(0, troupe(), "generate", "python", "odd", "basket", "account", "parcel", "notebook",
+                   "--out", "shop.py")
         self.exits(0, sys.executable, "caller.py")
 
     def test_check_finds_a_stale_module_and_no_other_file_is_overwritten(self) -> None:

@@ -15,7 +15,7 @@ class Generated(Aggregates):
         return self.exits(code, troupe(), "generate", "java", *words.split())
 
     def test_java_calls_python_typescript_and_c(self):
-        self.generate(0, "odd basket account parcel --package com.shop --out src.d/java")
+        self.generate(0, "odd basket account parcel notebook --package com.shop --out src.d/java")
         sources = map(str, Path(self.folder, "src.d/java/com/shop").iterdir())
         path = f"classes:{ROOT}/build/java/lib/*"
         self.exits(0, "javac", "-cp", path, "-encoding", "ascii", "-Xlint:all,-processing,-path", "-Werror", "-d",

@@ -17,7 +17,7 @@ from ._model import Model, model_of
 from ._results import Page, Position, Stored
 
 Source = Union[type[Aggregate], str]
-_parse_stored = wire.parser([b"", b"", 0, 0, 0, b"", 1, b"", 0, b"", wire.MANY, b"", 0, b"", b"", b"", b"", 0])
+_parse_stored = wire.parser([b"", b"", 0, 0, 0, b"", 1, b"", 0, b"", wire.MANY, b"", 0, b"", b"", b"", b"", 0, 0, 0])
 
 
 def name_of(source: Source) -> str:
@@ -30,11 +30,13 @@ def read_page(payload: bytes) -> Page:
     events = []
     for one in packed:
         (type, id, seq, shard, offset, name, version, data, time, command, tags, causes, index,
-         by, trace, metadata, together, together_events) = _parse_stored(one)
+         by, trace, metadata, together, together_events, _, data_version) = _parse_stored(one)
         events.append(Stored(data, type.decode(), id.decode(), seq, name.decode(), version, time,
                              Position(shard, offset), index, command, tuple(map(bytes.decode, tags)), causes.decode(),
                              "", by.decode(), trace.decode(), _metadata.decode(metadata),
                              together.decode(), together_events))
+        if data_version:
+            events[-1]._data_version = data_version
     page = Page(events, position.decode(), bool(more))
     page._next_seq = next_seq
     return page
@@ -147,7 +149,10 @@ class Interest:
                 if len(said := json.loads(event.data)) == 1:
                     raise Unreadable(f"the node cannot read the event: {said['unreadable']}")
             if model:
-                return _with_data(event, model.read_event(event.name.encode(), event.version, event.data))
+                name, version = event.name.encode(), event.version
+                if event._data_version and name in model.events and event._data_version <= model.events[name].version:
+                    version = event._data_version
+                return _with_data(event, model.read_event(name, version, event.data))
             return _with_data(event, json.loads(event.data or b"{}"))
         except ValueError as error:
             raise Unreadable(f"{label(event)}: {error}") from error.__cause__

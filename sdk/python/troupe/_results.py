@@ -74,6 +74,7 @@ class Stored(Generic[T]):
     """The id that all events of one `together` call share, or "" if the event's command was sent alone."""
     together_events: int = 0
     """The number of events that the `together` call wrote, in all its entities."""
+    _data_version = 0  # while `data` is bytes: the version to which the node has upcast them, or 0
 
     @property
     def time(self) -> datetime:

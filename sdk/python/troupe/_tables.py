@@ -55,15 +55,18 @@ def _parked_text(event: Stored[bytes], error: str, attempts: int) -> str:
         "payload": event.data.decode(errors="replace"),
         "envelope": {"commandId": event.command_id.hex(), "tags": event.tags, "dependsOn": event.depends_on,
                      "by": event.by, "traceparent": event.traceparent, "metadata": event.metadata,
-                     "together": event.together, "togetherEvents": event.together_events}})
+                     "together": event.together, "togetherEvents": event.together_events,
+                     **({"dataVersion": event._data_version} if event._data_version else {})}})
 
 
 def _parked_event(one: Json) -> Stored[bytes]:
     more = one["envelope"]
-    return Stored(one["payload"].encode(), one["type"], one["id"], one["seq"], one["event"], one["version"],
-                  one["timeMs"], Position(one["shard"], one["offset"]), one["index"], bytes.fromhex(more["commandId"]),
-                  tuple(more["tags"]), more["dependsOn"], "", more["by"], more["traceparent"], more.get("metadata", {}),
-                  more.get("together", ""), more.get("togetherEvents", 0))
+    event = Stored(one["payload"].encode(), one["type"], one["id"], one["seq"], one["event"], one["version"],
+                   one["timeMs"], Position(one["shard"], one["offset"]), one["index"], bytes.fromhex(more["commandId"]),
+                   tuple(more["tags"]), more["dependsOn"], "", more["by"], more["traceparent"],
+                   more.get("metadata", {}), more.get("together", ""), more.get("togetherEvents", 0))
+    event._data_version = more.get("dataVersion", 0)
+    return event
 
 
 def _key(parked: Json) -> list[int]:

@@ -188,8 +188,9 @@ class ContractRules {
       this.events.set(name, { name, version, schema: received.named(message) ?? anyObject });
   }
 
-  upcast(name: string, version: number, text: string, strict = false): unknown {
+  upcast(name: string, stored: number, text: string, strict = false, dataVersion = stored): unknown {
     const event = this.events.find(name);
+    const version = dataVersion <= event.version ? dataVersion : stored;
     if (version !== event.version) {
       const advice = version > event.version ? "run troupe generate again" : "only its own program has the upcasters";
       throw new RangeError(

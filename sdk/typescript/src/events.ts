@@ -13,6 +13,8 @@ export interface Envelope extends Context {
   readonly name: string;
   /** The version in which the event is stored. Its data is upcast to the newest version when it is read. */
   readonly version: number;
+  /** If the aggregate runs in the node, and the node has upcast the data: the version to which it has. */
+  readonly dataVersion?: number;
   readonly shard: number;
   readonly offset: number;
   /** The event's index among the events of its command, from 0. */
@@ -111,6 +113,7 @@ function readEvent(from: Reader): RawEvent {
     else if (from.field === 16) envelope.metadata = parseMetadata(from.text());
     else if (from.field === 17) envelope.together = from.text();
     else if (from.field === 18) envelope.togetherEvents = from.number;
+    else if (from.field === 20) envelope.dataVersion = from.number;
   }
   return { envelope, payload };
 }
@@ -125,7 +128,7 @@ export function readPage(bytes: Buffer): Page {
 export function dataOf(target: Target, { envelope, payload }: RawEvent): unknown {
   return typeof target === "string"
     ? t.json.parse(payload)
-    : target.rules.upcast(envelope.name, envelope.version, payload);
+    : target.rules.upcast(envelope.name, envelope.version, payload, false, envelope.dataVersion);
 }
 
 /** @internal */

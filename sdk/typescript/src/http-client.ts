@@ -120,8 +120,8 @@ function printPart({ type, id, name, payload, expected }: EncodedPart): string {
 
 function eventOf(target: Target, { event: name, data, ...envelope }: Page["events"][number]): unknown {
   const rules = rulesOf(target);
-  const upcast =
-    name === "$Deleted" ? undefined : rules ? rules.upcast(name, envelope.version, t.json.stringify(data)) : data;
+  const read = () => rules?.upcast(name, envelope.version, t.json.stringify(data), false, envelope.dataVersion);
+  const upcast = name === "$Deleted" ? undefined : rules ? read() : data;
   return Object.assign({ tags: [], dependsOn: "", metadata: NO_METADATA }, envelope, { name, data: upcast });
 }
 

@@ -339,8 +339,9 @@ export class Rules {
   }
 
   /** A stored event, at the newest version. Unless `strict`, fields that are not declared are passed over. */
-  upcast(name: string, version: number, text: string, strict = false): unknown {
+  upcast(name: string, stored: number, text: string, strict = false, dataVersion = stored): unknown {
     const { versions } = this.events.find(name);
+    const version = dataVersion <= versions.newest ? dataVersion : stored;
     if (version < versions.oldest || version > versions.newest) {
       throw new RangeError(
         `${name} is stored in version ${version}; this program reads ${versions.oldest} to ${versions.newest}`,

@@ -1,6 +1,7 @@
 // Calls Python, TypeScript and C aggregates through generated classes, and follows their events.
 import com.shop.Account;
 import com.shop.Basket;
+import com.shop.Notebook;
 import com.shop.Odd;
 import com.shop.Parcel;
 import io.troupe.Client;
@@ -65,6 +66,8 @@ public class Caller {
             check(1L << 60, reply.weight());
             check(true, reply.note() == null);
             check(3L, fees.deposited().join());
+            Object old = client.events(Notebook.class, "old").stream().iterator().next().data();
+            check("s", ((Notebook.NoteCreated) old).subject());
             client.send("java", Odd.deleteIt(Odd.None_.VALUE, -2));
             check(new Odd.Echo(Odd.None_.VALUE, -2, "\"\"\"\\" + Character.toString(0x1f600), null, null, null, null),
                     client.events(Odd.class, "java").stream().iterator().next().data());

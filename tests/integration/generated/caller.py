@@ -3,8 +3,8 @@ import asyncio
 import unittest
 from datetime import datetime, timezone
 
-from shop import (Account, AccountMoneyDeposited, Basket, Odd, OddEcho, Parcel, ParcelShipPayCard, ParcelShipped,
-                  ParcelShipReplyPayCard)
+from shop import (Account, AccountMoneyDeposited, Basket, Notebook, Odd, OddEcho, Parcel, ParcelShipPayCard,
+                  ParcelShipped, ParcelShipReplyPayCard)
 from troupe import Client, Invalid, Send, Stored, Worker, process
 
 check = unittest.TestCase()
@@ -30,6 +30,7 @@ with Client() as client:
     check.assertEqual((reply.pay, reply.at, reply.weight, reply.note, reply.tags),
                       (ParcelShipReplyPayCard("card", 42), at, 2**60, None, ["b"]))
     check.assertEqual([event.data.from_ for event in client.events(Parcel, "p")], ["ann"])
+    check.assertEqual([(event.version, event.data.subject) for event in client.events(Notebook, "old")], [(1, "s")])
     client.send("python", Odd.delete_it(a='é😀"', class_=1))
     check.assertEqual([event.data for event in client.events(Odd, "python")], [OddEcho('é😀"', 1, '"""\\😀')])
     with check.assertRaisesRegex(Invalid, "field pay"):

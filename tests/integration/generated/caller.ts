@@ -1,7 +1,7 @@
 // Calls a Python and a C aggregate through generated code, and follows their events.
 import { Client, processManager, work } from "troupe";
 import { basket as big } from "./big.js";
-import { type BasketItem, account, basket, odd } from "./types.js";
+import { type BasketItem, account, basket, notebook, odd } from "./types.js";
 
 function same(found: unknown, wanted: unknown): void {
   if (JSON.stringify(found) !== JSON.stringify(wanted)) throw new Error(`found ${JSON.stringify(found)}`);
@@ -38,6 +38,11 @@ await fails(() => work([basket]), "has no code to run");
 
 await client.send(odd, "o", "delete.it", { "a\"'\\`${": "é😀\"", class: 1 });
 for await (const event of client.events(odd, "o")) same(event.data["1st"], '"""\\😀');
+
+const notes = [];
+for await (const event of client.events(notebook, "old"))
+  if (event.name === "NoteCreated") notes.push([event.version, event.data.subject]);
+same(notes, [[1, "s"]]);
 
 await client.send(account, "till", "Open");
 const stop = new AbortController();

@@ -45,13 +45,14 @@ public final class EventDecoder {
     public Stored<Object> decode(Message event) {
         Stored<Void> header = header(event);
         try {
-            return new Stored<>(event, data(header, event.bytes(8)));
+            return new Stored<>(event, data(header, event.bytes(8), (int) event.number(20)));
         } catch (RuntimeException e) {
             throw new IllegalStateException(header + " cannot be read: " + e.getMessage(), e);
         }
     }
 
-    private Object data(Stored<Void> header, byte[] payload) {
+    /** Unless it is 0, {@code dataVersion} is the version to which the node has upcast the payload. */
+    private Object data(Stored<Void> header, byte[] payload, int dataVersion) {
         AggregateModel model = models.get(header.type());
         String name = header.name();
         if (name.equals(DELETED)) {
@@ -64,6 +65,11 @@ public final class EventDecoder {
             JsonNode tree = Json.parse(payload);
             Arguments.check(tree.size() > 1 || !tree.path("unreadable").isTextual(), "%s", tree.path("unreadable"));
         }
-        return model == null ? Json.parse(payload) : model.event(name).decode(header.version(), payload);
+        if (model == null) {
+            return Json.parse(payload);
+        }
+        EventModel known = model.event(name);
+        boolean isUpcast = dataVersion != 0 && dataVersion <= known.version();
+        return known.decode(isUpcast ? dataVersion : header.version(), payload);
     }
 }

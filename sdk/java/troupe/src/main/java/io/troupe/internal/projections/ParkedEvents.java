@@ -44,6 +44,9 @@ final class ParkedEvents {
                 row.putObject("envelope").put("commandId", HexFormat.of().formatHex(event.bytes(10)));
         ENVELOPE.forEach((name, field) -> envelope.put(name, event.text(field)));
         envelope.put("togetherEvents", event.number(18)).set("metadata", Json.parse(event.bytes(16)));
+        if (event.number(20) != 0) {
+            envelope.put("dataVersion", event.number(20));
+        }
         event.texts(11).forEach(envelope.putArray("tags")::add);
         db.update(tables.sql("park"), event.number(4), event.number(5), event.number(13), Json.text(row));
     }
@@ -55,7 +58,8 @@ final class ParkedEvents {
         TEXTS.forEach((name, field) -> event.text(field, row.path(name).asText()));
         ENVELOPE.forEach((name, field) -> event.text(field, envelope.path(name).asText()));
         event.bytes(10, HexFormat.of().parseHex(envelope.path("commandId").asText()))
-                .number(18, envelope.path("togetherEvents").asLong());
+                .number(18, envelope.path("togetherEvents").asLong())
+                .number(20, envelope.path("dataVersion").asLong());
         envelope.path("tags").forEach(tag -> event.text(11, tag.asText()));
         return new Message(event.text(16, envelope.has("metadata") ? Json.text(envelope.get("metadata")) : "")
                 .toArray());
