@@ -122,7 +122,8 @@ test("an operator aborts a rebuild, and starts it again", async () => {
 test("a worker reports an abandoned rebuild that the cluster has forgotten", async () => {
   const old = journal("left").into(database);
   await working([counter("left"), old], async () => old.reached(await add("left", 1)));
-  await working([journal("left", { version: 2 }, () => assert.fail()).into(database)], (logged) => logged(/stops at/));
+  const stuck = journal("left", { version: 2 }, () => assert.ok(false)).into(database);
+  await working([stuck], (logged) => logged(/stops at/));
   await until(async () => (await verb("remove", "left")).includes("no worker has joined"));
   await working([old], () => until(async () => /"rebuild":\{"generation":2,/.test(await verb("status", "left"))));
   await verb("remove", "left");
