@@ -787,7 +787,7 @@ class InACluster(cluster.ClusterTest):
     def test_a_module_says_which_of_two_ids_by_means(self):
         node, = self.start(1, "--module", work_module.module("tests/fixtures/meter", '-DLEASE_BY="owner"'))
         self.send("meter/m", "Assign", {"owner": 7, "lease": {"owner": 8, "home": {"street": "Elm"}}})
-        self.assertIn('by "../owner"', self.call("erase", "owner/7", "--why", "x", code=REFUSED).err)
+        self.assertIn('by "../owner"', self.call("erase", "owner/7", "--find").err)
         node.args[node.args.index("--module") + 1] = work_module.module("tests/fixtures/meter", '-DLEASE_BY="../owner"')
         node.restart()
         backup = os.path.join(self.directory, "backup/")
