@@ -124,7 +124,7 @@ test("a worker reports an abandoned rebuild that the cluster has forgotten", asy
   await working([counter("left"), old], async () => old.reached(await add("left", 1)));
   const stuck = journal("left", { version: 2 }, () => assert.ok(false)).into(database);
   await working([stuck], (logged) => logged(/stops at/));
-  await until(async () => (await verb("remove", "left")).includes("no worker has joined"));
+  await until(async () => /no (worker has the )?projection "left"/.test(await verb("remove", "left")));
   await working([old], () => until(async () => /"rebuild":\{"generation":2,/.test(await verb("status", "left"))));
   await verb("remove", "left");
 });

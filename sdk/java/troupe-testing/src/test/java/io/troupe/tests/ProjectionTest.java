@@ -270,7 +270,7 @@ class ProjectionTest {
             Support.until("the rebuild has begun", isRebuilding);
         }
         Support.until("the projection is removed", () -> troupe(bed.node().url(), "projection", "remove", "sums")
-                .contains("no worker has joined"));
+                .matches("(?s).*no (worker has the )?projection \"sums\".*"));
         try (Worker worker = serve(first)) {
             Support.until("the rebuild is known again", isRebuilding);
         }
