@@ -442,6 +442,19 @@ static void claims_note_runner(struct ac_consumers *host, const Troupe__Consumer
 	}
 }
 
+/* Returns another release that holds the name against `claim`, or NULL. A worker that could not
+ * reach its database gets no events, like an outdated one, so it can do no harm. */
+static const Troupe__Consumer__Release *claims_rival(const Troupe__Consumer__Registration *entry,
+	const Troupe__Consumer__Registration *key, const Troupe__Consumer__Release *claim)
+{
+	const Troupe__Consumer__Release *holder =
+		key->projection && key->database[0] == '\0' ? NULL : claims_holder(entry, claim);
+	/* An entry from ac_claims_note_unfinished has only inherited releases. */
+	const bool is_inherited = entry->rebuilding && entry->created_ms == 1;
+	const bool is_own = entry->generation == key->generation && !is_inherited;
+	return holder != NULL && (is_own || holder->version == claim->version) ? holder : NULL;
+}
+
 struct ac_consumer *ac_claims_admit(struct ac_consumers *host, const char *name,
 	const Troupe__Consumers__Join *join, struct ac_call *call, bool is_first_try)
 {
@@ -480,19 +493,10 @@ struct ac_consumer *ac_claims_admit(struct ac_consumers *host, const char *name,
 				by, name);
 			return NULL;
 		}
-		/* Check whether another release holds the consumer's name. A worker that gets no
-		 * events (it is outdated, or could not reach its database) can do no harm, so it is
-		 * not checked. */
 		const Troupe__Consumer__Release *holder =
-			join->outdated || (key.projection && key.database[0] == '\0')
-				? NULL
-				: claims_holder(consumer->entry, &claim);
-		bool same = consumer->entry->generation == key.generation;
-		/* An entry from ac_claims_note_unfinished has only inherited releases. */
-		const bool is_inherited =
-			consumer->entry->rebuilding && consumer->entry->created_ms == 1;
-		if (holder != NULL &&
-			((same && !is_inherited) || holder->version == claim.version)) {
+			join->outdated ? NULL : claims_rival(consumer->entry, &key, &claim);
+		const bool same = consumer->entry->generation == key.generation;
+		if (holder != NULL) {
 			claims_reject(consumer, holder, &claim, call);
 			return NULL;
 		}
