@@ -47,7 +47,7 @@ space := $() $()
 hash  := \#
 
 # Each release raises the minor version; tests/lint/versions.py lists the other places that name it.
-VERSION := 0.23.0
+VERSION := 0.24.0
 PREFIX ?= /usr/local
 DESTDIR ?=
 # For tests and benchmarks the system's goes before a version manager's, which is seldom built as fast.

@@ -6,7 +6,7 @@
   <version>1</version>
 
   <properties>
-    <troupe.version>0.23.0</troupe.version>
+    <troupe.version>0.24.0</troupe.version>
     <kotlin.version>2.2.21</kotlin.version>
     <kotlin.compiler.jvmTarget>17</kotlin.compiler.jvmTarget>
     <kotlin.compiler.daemon>false</kotlin.compiler.daemon>

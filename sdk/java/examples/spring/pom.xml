@@ -12,7 +12,7 @@
   <version>1</version>
 
   <properties>
-    <troupe.version>0.23.0</troupe.version>
+    <troupe.version>0.24.0</troupe.version>
   </properties>
 
   <dependencies>
