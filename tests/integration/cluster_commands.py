@@ -22,6 +22,9 @@ from cli import DONE, REFUSED, UNAVAILABLE, USAGE, run_troupe  # noqa: E402
 from node import troupe, well_known_ports  # noqa: E402
 from scripted_node import CLUSTER, Answer, FakeNode, says, status, wire  # noqa: E402
 
+DENIED = 4  # an exit code
+UNAUTHENTICATED = 13  # a code of the protocol
+
 
 class Cluster:
     """Fake nodes 1..count with one status; commands are noted and answered by `decide`."""
@@ -245,6 +248,18 @@ class Check(ClusterTest):
         self.assertEqual(result.code, UNAVAILABLE)
         self.assertIn("n4 did not answer; its replicas were not compared", result.err)
         self.assertIn("0 differ; the check is incomplete", result.err)
+
+    def test_a_replica_that_was_compared_with_no_other_is_not_called_equal(self):
+        cluster = self.cluster(count=2)
+        cluster.hashes = {1: self.replica([9, 4, 2])}
+        cluster.groups[1] = {"target": [1]}
+        cluster.nodes[2].answer = lambda call: Answer(code=UNAUTHENTICATED, error="a token is needed")
+        result = self.call(cluster, "cluster", "check", code=DENIED)
+        self.assertEqual(result.out, "shard 1      equal   on 1: 1 to 4, same@4\n")
+        self.assertIn("n2 denied access; its replicas were not compared", result.err)
+        self.assertIn("1 equal, 0 differ, 2 not compared; the check is incomplete", result.err)
+        lines = self.call(cluster, "cluster", "check", "--json", code=DENIED).lines
+        self.assertEqual([line["shard"] for line in lines], [1])
 
 
 class Reads(ClusterTest):

@@ -1,5 +1,6 @@
 /* check.c - troupe cluster check: compares the replicas of each shard by their hashes. */
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -15,9 +16,9 @@ struct check {
 	struct tr_topology topology;
 	struct tr_hashes *all; /* the hashes of each node that responded */
 	size_t count;
-	size_t silent, damaged, differing, sweeping;
+	size_t silent, damaged, denied; /* nodes that returned no hashes, and two of the reasons */
+	size_t differing, sweeping, uncompared; /* shards */
 	uint64_t own; /* the node whose local socket is called; 0 if none */
-	bool denied;
 };
 
 static void say_not_compared(const struct tr_member *member, const char *why)
@@ -36,7 +37,7 @@ static bool check_ask(struct check *check, const struct tr_member *member, const
 	enum tr_exit code = tr_cluster_ask_member(
 		check->options, member->node == check->own ? NULL : member, &call, &answer);
 	bool good = code == TR_DONE;
-	check->denied = check->denied || code == TR_DENIED;
+	check->denied += code == TR_DENIED;
 	check->damaged +=
 		!good && answer.error != NULL && strstr(answer.error, "its log is damaged") != NULL;
 	if (good && tr_hashes_read(hashes, tr_payload(&answer), &info) != RT_OK) {
@@ -62,14 +63,15 @@ static void ask_all(struct check *check)
 			say_not_compared(member, "is dead");
 			continue;
 		}
-		const size_t damaged = check->damaged;
+		const size_t damaged = check->damaged, denied = check->denied;
 		tr_hashes_init(hashes, member->node, topology->group_count);
 		if (check_ask(check, member, "", hashes)) {
 			check->count++;
 		} else {
 			tr_hashes_done(hashes);
-			say_not_compared(member,
-				check->damaged > damaged ? "has a damaged log" : "did not answer");
+			say_not_compared(member, check->damaged > damaged ? "has a damaged log"
+						 : check->denied > denied ? "denied access"
+									  : "did not answer");
 			check->silent++;
 		}
 	}
@@ -111,6 +113,16 @@ static uint64_t missing_at(const struct check *check, const struct tr_group *gro
 		}
 	}
 	return 0;
+}
+
+/* Returns true if, for want of responses, no two replicas of the shard can be compared. */
+static bool check_lacks_replicas(const struct check *check, const struct tr_group *group)
+{
+	size_t heard = 0;
+	for (size_t i = 0; i < check->count; i++) {
+		heard += tr_group_replica(group, check->all[i].node) != NULL;
+	}
+	return check->silent > 0 && heard < 2 && heard < group->replica_count;
 }
 
 static void check_add_json(
@@ -168,6 +180,10 @@ static void check_report(struct check *check, const struct tr_group *group)
 		return;
 	}
 	bool equal = missing == 0 && tr_hashes_equal(check->all, check->count, group->shard);
+	if (equal && check_lacks_replicas(check, group)) {
+		check->uncompared++;
+		return;
+	}
 	check->differing += equal ? 0 : 1;
 	if (check->options->json) {
 		check_add_json(check, group, equal, &line);
@@ -194,11 +210,16 @@ static enum tr_exit check_compare(struct check *check)
 			check_report(check, &check->topology.groups[i]);
 		}
 	}
-	tr_terminal_error("%zu shards on %zu nodes: %zu equal, %zu differ%s",
+	const size_t skipped = check->sweeping + check->uncompared;
+	char rest[48] = "";
+	if (skipped > 0) {
+		snprintf(rest, sizeof(rest), ", %zu not compared", skipped);
+	}
+	tr_terminal_error("%zu shards on %zu nodes: %zu equal, %zu differ%s%s",
 		check->topology.group_count, check->count,
-		check->topology.group_count - check->differing - check->sweeping, check->differing,
+		check->topology.group_count - check->differing - skipped, check->differing, rest,
 		check->silent + check->sweeping > 0 ? "; the check is incomplete" : "");
-	if (check->differing + check->damaged > 0 || check->denied) {
+	if (check->differing + check->damaged + check->denied > 0) {
 		return check->differing + check->damaged > 0 ? TR_REFUSED : TR_DENIED;
 	}
 	return check->silent + check->sweeping > 0 ? TR_UNAVAILABLE : TR_DONE;
