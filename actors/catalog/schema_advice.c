@@ -44,7 +44,27 @@ struct advice {
 	bool removed;
 	uint32_t from, to; /* versions of the new upcaster */
 	bool more;         /* true if the event has other upcasters */
+	/* The reader's shape of the event, and the stored event. Either is NULL if it is unknown. */
+	const Troupe__Work__Shape *shape;
+	json_t *stored;
 };
+
+/* Appends each further field to which the upcaster must give a value, between two texts. The
+ * comparison stops at the first mismatch, so `why` names none of these fields. A field with a
+ * default counts only beside a likely rename, where the old field may have been split. */
+static void advice_add_new_fields(
+	const struct advice *advice, const char *before, const char *after, struct pr_buffer *out)
+{
+	for (size_t i = 0; advice->stored != NULL && i < advice->shape->n_fields; i++) {
+		const Troupe__Work__Field *field = advice->shape->fields[i];
+		const char *named = advice->renamed != NULL ? advice->renamed : advice->field;
+		if (json_object_get(advice->stored, field->name) == NULL &&
+			strcmp(field->name, named) != 0 &&
+			(!field->optional || advice->renamed != NULL)) {
+			pr_buffer_printf(out, "%s%s%s", before, field->name, after);
+		}
+	}
+}
 
 static void advice_python(const struct advice *advice, struct pr_buffer *out)
 {
@@ -58,6 +78,7 @@ static void advice_python(const struct advice *advice, struct pr_buffer *out)
 	}
 	pr_buffer_printf(out, "@event(version=%u, upcast={%s%u: lambda old: ", advice->to,
 		advice->more ? "..., " : "", advice->from);
+	advice_add_new_fields(advice, "{\"", "\": THE_NEW_VALUE} | ", out);
 	if (advice->renamed != NULL) {
 		pr_buffer_printf(out, "{\"%s\" if k == \"%s\" else k: v for k, v in old.items()}",
 			advice->renamed, field);
@@ -84,16 +105,20 @@ static void advice_typescript(const struct advice *advice, struct pr_buffer *out
 	}
 	pr_buffer_printf(out, "%s: versions({ THE_OLD_FIELDS })%s.next({ THE_NEW_FIELDS }, ",
 		advice->event, advice->more ? ".next(...)" : "");
-	if (advice->renamed != NULL) {
-		pr_buffer_printf(out, "({ %s, ...rest }) => ({ ...rest, %s: %s }))", field,
-			advice->renamed, field);
-	} else if (advice->removed) {
-		pr_buffer_printf(out, "({ %s, ...rest }) => rest)", field);
-	} else if (field[0] != '\0' && advice->why->cause != AC_MISREAD_DEFAULT) {
-		pr_buffer_printf(out, "(old) => ({ ...old, %s: THE_NEW_VALUE }))", field);
+	if (advice->removed) {
+		pr_buffer_printf(out, "({ %s, ...rest }) => ({ ", field);
 	} else {
-		pr_buffer_str(out, "(old) => ({ ...old }))");
+		pr_buffer_str(out, "(old) => ({ ");
 	}
+	advice_add_new_fields(advice, "", ": THE_NEW_VALUE, ", out);
+	pr_buffer_str(out, advice->removed ? "...rest" : "...old");
+	if (advice->renamed != NULL) {
+		pr_buffer_printf(out, ", %s: %s", advice->renamed, field);
+	} else if (!advice->removed && field[0] != '\0' &&
+		   advice->why->cause != AC_MISREAD_DEFAULT) {
+		pr_buffer_printf(out, ", %s: THE_NEW_VALUE", field);
+	}
+	pr_buffer_str(out, " }))");
 }
 
 static void advice_c(const struct advice *advice, struct pr_buffer *out)
@@ -130,6 +155,7 @@ static void advice_words(const struct advice *advice, struct pr_buffer *out)
 	} else if (advice->field[0] != '\0') {
 		pr_buffer_printf(out, " that gives %s its new value", advice->field);
 	}
+	advice_add_new_fields(advice, " and gives ", " a value", out);
 	pr_buffer_str(out, advice->more ? ", and keep the other upcasters" : "");
 }
 
@@ -155,6 +181,14 @@ static void advice_event(const struct ac_type *reader, const struct ac_message *
 		advice->from = event->version;
 		advice->to = event->version + 1;
 		advice->more = event->oldest < event->version;
+	}
+	if (event != NULL && advice->field[0] != '\0' && !ac_type_declaration(reader)->protobuf) {
+		advice->shape = ac_schema_shape(
+			ac_type_declaration(reader), AC_MESSAGE_EVENT, index, message->version);
+	}
+	if (advice->shape != NULL && message->payload.size > 0) {
+		advice->stored = json_loadb((const char *)message->payload.data,
+			message->payload.size, JSON_DECODE_INT_AS_REAL | JSON_ALLOW_NUL, NULL);
 	}
 }
 
@@ -203,4 +237,5 @@ void ac_schema_advise(const struct ac_type *reader, const struct ac_message *mes
 	} else {
 		advice_words(&advice, out);
 	}
+	json_decref(advice.stored);
 }

@@ -77,6 +77,19 @@ class Admission(Releases):
         self.hand(**release("3", version=2, oldest=1, upcast_code=7))
         self.assertEqual([each["release"] for each in self.status()["releases"]], [4, 3, 2, 1])
 
+    def test_the_suggested_upcaster_has_every_new_field(self) -> None:
+        self.by_hand(self.hand(**release("1")), self.add(5))
+        net, tax = {"name": "net", "type": "int64"}, {"name": "tax", "type": "int64"}
+        for fields, result in [([net, tax], {"net": 5, "tax": "?"}), ([net, FEE], {"net": 5, "fee": "?"}),
+                               ([N, net, tax, FEE], {"n": 5, "net": "?", "tax": "?"})]:
+            said = self.rejection(release("2", stored=fields), language="python")
+            upcast = eval(said[said.index("upcast=") + 7:said.index(") above class")], {"THE_NEW_VALUE": "?"})
+            self.assertEqual(upcast[1]({"n": 5}), result)
+        split = release("2", stored=[net, tax])
+        self.assertIn("({ n, ...rest }) => ({ tax: THE_NEW_VALUE, ...rest, net: n })",
+                      self.rejection(split, language="typescript"))
+        self.assertIn("that renames n to net and gives tax a value", self.rejection(split, language="java"))
+
     def test_after_a_rollback_a_new_release_must_also_read_what_the_older_one_has_stored(self) -> None:
         old = self.hand(**release("1", stored=[N, FEE]))
         self.leave(self.hand(**release("2")))
