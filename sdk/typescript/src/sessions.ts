@@ -57,6 +57,8 @@ export class Sessions {
   /** URLs that have refused the token since their last welcome. */
   readonly #shut = new Set<string>();
   #welcomed = false;
+  /** True once a session has ended the worker. The signal is aborted only after the consumers have stopped. */
+  #failed = false;
 
   constructor(private readonly setup: Setup) {}
 
@@ -125,11 +127,16 @@ export class Sessions {
 
   #shutOut({ address }: Link, error: unknown): void {
     this.#shut.add(address.url);
-    if (this.setup.seeds.every(({ url }) => this.#shut.has(url))) this.setup.fail(error);
+    if (this.setup.seeds.every(({ url }) => this.#shut.has(url))) this.#fail(error);
+  }
+
+  #fail(error: unknown): void {
+    this.#failed = true;
+    this.setup.fail(error);
   }
 
   async #serve(link: Link, target?: number): Promise<void> {
-    const { credentials, hello, served, newTaker, log, signal, fail } = this.setup;
+    const { credentials, hello, served, newTaker, log, signal } = this.setup;
     const session = new Session(link.address, credentials, newTaker());
     const { tokenVersion } = credentials;
     const unlisten = onAbort(signal, () => void session.drain(this.setup.drainMs));
@@ -138,7 +145,7 @@ export class Sessions {
       if (target !== undefined) await session.forward(target).then(() => pause(HEAD_START_MS, signal));
       if (isReplaced()) return;
       const node = await session.hello(hello).catch((error: unknown) => {
-        if (isHopeless(error)) fail(error);
+        if (isHopeless(error)) this.#fail(error);
         throw error;
       });
       link.node = node;
@@ -158,7 +165,7 @@ export class Sessions {
       // Later the certificate may be about to be renewed.
       else if (session.isUntrusted && !this.#welcomed) this.#shutOut(link, new Unavailable(textOf(error)));
       const problem = error instanceof TroupeError ? `${link.address.url}: ${error.message}` : textOf(error);
-      if (!signal.aborted && !isReplaced() && problem !== link.logged) log.warn(`${problem}; retrying`);
+      if (!signal.aborted && !this.#failed && !isReplaced() && problem !== link.logged) log.warn(`${problem}; retrying`);
       link.logged = problem;
     } finally {
       unlisten();

@@ -279,6 +279,16 @@ test("a rehearsal overrides the nodes and the token, and bad settings and a reje
   assert.match(program(`await work([counter("account")]);`)[0], /BadRequest: .*account/);
 });
 
+test("a worker that is rejected does not say that it retries", async () => {
+  const { lines, log } = logger();
+  const saga = processManager("unadmitted").on(counter("account"), { Added: () => undefined });
+  await assert.rejects(work([counter("account"), saga], { log }), BadRequest);
+  assert.equal(
+    lines.find((line) => line.includes("retrying")),
+    undefined,
+  );
+});
+
 test("a declaration has the details of every field, and digests that follow their own code", async () => {
   const declaring = await internal("declare");
   const fields = {
