@@ -169,6 +169,18 @@ class Failures(Following):
         follower.stop()
         self.assert_whole()
 
+    def test_it_says_how_far_it_has_come_in_an_outage_and_names_a_cluster_that_takes_the_address(self):
+        follower = self.follow("--timeout", "2s")
+        old = self.run_it("status", "--json").answer["cluster"]
+        self.node.kill9()
+        until(self, lambda: follower.said().count(self.node.url) > 1)
+        self.node.data = self.folder + "/other"
+        self.node.start()
+        self.assertEqual(follower.wait(60), USAGE)
+        new = self.run_it("status", "--json").answer["cluster"]
+        self.assertIn(f"belongs to cluster {new}, but this backup began with cluster {old}", follower.said())
+        self.assertRegex(follower.said(), r"the backup is stalled, and complete up to \d{4}-\S+Z; retrying")
+
     def test_it_ends_when_a_lifecycle_rule_removes_the_full_backup(self):
         follower = self.follow()
         self.advance(follower, 2)

@@ -17,6 +17,7 @@
 #include "runtime/base/backoff.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/duration.h"
+#include "runtime/base/instant.h"
 
 #define INTERVAL_MS     2000u
 #define INTERVAL_MIN_MS 10u
@@ -295,6 +296,12 @@ static enum tr_exit following_run(struct following *following, uint32_t interval
 		}
 		failures = code == TR_DONE ? 0 : failures + 1;
 		ends = ends || (code != TR_DONE && code != TR_UNAVAILABLE);
+		if (failures > 0 && !ends) {
+			char time[RT_INSTANT_CHARS];
+			rt_instant_print(following->job->complete_ms, time);
+			tr_terminal_error(
+				"the backup is stalled, and complete up to %s; retrying", time);
+		}
 	}
 	return code;
 }

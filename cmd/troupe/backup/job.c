@@ -76,6 +76,26 @@ static void backup_job_hear_end(void *arg, uint32_t log, const struct troupe_ans
 	troupe__log__end__free_unpacked(end, NULL);
 }
 
+/* Says why backup_job_hear_end has not stored a successful response. */
+static enum tr_exit backup_job_reject_end(
+	const struct tr_backup_job *job, const struct troupe_answer *answer)
+{
+	Troupe__Log__End *end =
+		pr_validate_unpack(&troupe__log__end__descriptor, NULL, tr_payload(answer));
+	enum tr_exit code;
+	if (end == NULL || job->shards == 0 || strcmp(end->cluster, job->cluster) == 0) {
+		code = tr_client_malformed();
+	} else {
+		code = TR_FAIL(TR_USAGE,
+			"a node at %s belongs to cluster %s, but this backup began with "
+			"cluster %s. A restored or recovered cluster counts as a new one, and "
+			"needs a new directory, file or prefix; otherwise check --url",
+			job->options->url, end->cluster, job->cluster);
+	}
+	troupe__log__end__free_unpacked(end, NULL);
+	return code;
+}
+
 static enum tr_exit backup_job_ask_end(struct tr_backup_job *job, uint32_t log)
 {
 	char id[16];
@@ -83,11 +103,10 @@ static enum tr_exit backup_job_ask_end(struct tr_backup_job *job, uint32_t log)
 	struct troupe_answer answer;
 	enum tr_exit code = backup_job_ask(job, &call, &answer);
 	backup_job_hear_end(job, log, &answer);
-	troupe_answer_free(&answer);
 	if (code == TR_DONE && !job->asked[log].known) {
-		return TR_FAIL(TR_USAGE, "the nodes at %s belong to different clusters",
-			job->options->url);
+		code = backup_job_reject_end(job, &answer);
 	}
+	troupe_answer_free(&answer);
 	return code;
 }
 
