@@ -45,6 +45,20 @@ static void certificate_name(const X509_NAME *name, char *out, size_t capacity)
 	OPENSSL_free(text);
 }
 
+/* Returns true if the list, which is separated by ", ", has the host. */
+static bool certificate_lists_host(const char *list, struct rt_bytes host)
+{
+	while (*list != '\0') {
+		const size_t size = strcspn(list, ",");
+		if (rt_bytes_equal(rt_bytes_of(list, size), host)) {
+			return true;
+		}
+		list += size + strspn(list + size, ", ");
+	}
+	return false;
+}
+
+/* Lists each host once. The cluster's CA writes an IP address both as such and as a DNS name. */
 static void certificate_hosts(const X509 *certificate, char *out, size_t capacity)
 {
 	GENERAL_NAMES *names = X509_get_ext_d2i(certificate, NID_subject_alt_name, NULL, NULL);
@@ -65,8 +79,10 @@ static void certificate_hosts(const X509 *certificate, char *out, size_t capacit
 			}
 			text = rt_bytes_str(address);
 		}
-		certificate_append(out, capacity, rt_bytes_str(out[0] != '\0' ? ", " : ""));
-		certificate_append(out, capacity, text);
+		if (!certificate_lists_host(out, text)) {
+			certificate_append(out, capacity, rt_bytes_str(out[0] != '\0' ? ", " : ""));
+			certificate_append(out, capacity, text);
+		}
 	}
 	GENERAL_NAMES_free(names);
 }

@@ -50,6 +50,7 @@ static void signs_for_the_names_and_the_time_that_are_ordered(void **state)
 	assert_err(rt_ca_sign(authority, &order, &chain, NULL), RT_OK);
 	assert_null(strstr(chain, "PRIVATE"));
 	assert_err(rt_tls_describe(rt_bytes_str(chain), &facts, NULL), RT_OK);
+	assert_string_equal(facts.names, "192.0.2.1");
 	assert_int_equal(facts.from_ms, NOW_MS - RT_BACKDATE_MS);
 	assert_int_equal(facts.until_ms, NOW_MS + 60000);
 	assert_false(facts.authority);
