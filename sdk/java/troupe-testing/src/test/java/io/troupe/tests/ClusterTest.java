@@ -6,6 +6,7 @@ import static io.troupe.tests.Support.troupe;
 import static io.troupe.tests.Support.until;
 import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertNotNull;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
@@ -33,6 +34,7 @@ import java.util.HexFormat;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
+import java.util.function.Supplier;
 import java.util.regex.Pattern;
 import java.util.stream.IntStream;
 import org.junit.jupiter.api.AfterEach;
@@ -117,6 +119,26 @@ class ClusterTest {
                 assertEquals(100, client.query("p" + i, PurseCommands.total()));
             }
             assertTrue(worker.isReady());
+        }
+    }
+
+    @Test
+    void aClientKeepsNoThreadForANodeThatIsGoneAndDialsItAgainOnDemand() throws IOException {
+        String url = "ipc://" + directory.resolve("node.sock");
+        start("tcp", "--rpc", url);
+        try (Cluster cluster = new Cluster(new Endpoint(url, "", ""))) {
+            Supplier<Code> status = () -> cluster.call(
+                            new Call(Call.Kind.CLUSTER, "", "", "status", Buffer.EMPTY).json(), PATIENCE.toMillis())
+                    .code();
+            assertEquals(Code.OK, status.get());
+            List<Thread> writers = Thread.getAllStackTraces().keySet().stream()
+                    .filter(thread -> thread.getName().equals("troupe-send " + url))
+                    .toList();
+            assertFalse(writers.isEmpty());
+            stopNodes();
+            until("the writer has ended", () -> writers.stream().noneMatch(Thread::isAlive));
+            start("tcp", "--rpc", url);
+            assertEquals(Code.OK, status.get());
         }
     }
 

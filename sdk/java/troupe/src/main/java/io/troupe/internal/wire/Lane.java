@@ -96,7 +96,7 @@ final class Lane {
         Group group = groups.computeIfAbsent(key, type -> new Group());
         group.queue.add(call);
         if (writer == null) {
-            writer = Threads.start("send", this::write);
+            writer = Threads.start("send " + node, this::write);
         } else if (group.queue.size() == 1 && group.promptFlights < PROMPT_FLIGHTS) {
             notifyAll();
         }
@@ -120,7 +120,6 @@ final class Lane {
                 broke(used, e);
             }
         }
-        broke(link, new IOException("the client was closed"));
     }
 
     private Link connect() throws IOException {
@@ -130,9 +129,14 @@ final class Lane {
         return opened;
     }
 
+    /** Returns false if the writer must end. Without a connection it does not wait, as the node may never return. */
     private synchronized boolean awaitWork() {
         try {
             while (!isClosed && readyGroup() == null) {
+                if (link == null) {
+                    writer = null;
+                    return false;
+                }
                 wait();
             }
             if (!isClosed && awaitsCallbacks && readyGroup().queue.size() < CALLS_MAX) {
@@ -141,6 +145,9 @@ final class Lane {
             }
         } catch (InterruptedException e) {
             isClosed = true;
+        }
+        if (isClosed) {
+            close(); // The writer may have connected after the lane was closed.
         }
         return !isClosed;
     }
@@ -298,6 +305,7 @@ final class Lane {
         groups.clear();
         fail(sent, Code.UNKNOWN, Link.describe(why), false);
         fail(queued, Code.UNAVAILABLE, Link.describe(why), Link.isUntrusted(why));
+        notifyAll();
     }
 
     private void fail(List<Call> calls, Code code, String why, boolean lasting) {
@@ -310,6 +318,5 @@ final class Lane {
     synchronized void close() {
         isClosed = true;
         broke(link, new IOException("the client was closed"));
-        notifyAll();
     }
 }
