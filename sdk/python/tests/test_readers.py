@@ -1,13 +1,18 @@
 """Consumers that meet events of a newer release than their own."""
 import asyncio
+import json
 import queue
 import sqlite3
+import unittest
 from dataclasses import field, make_dataclass
 from typing import Any
 
 import troupe
 from projected import Projected
-from troupe import Aggregate, Send, Stored, Worker, command, process, projection
+from tally import Added, Tally
+from troupe import Aggregate, Send, Stored, Worker, _tables, command, process, projection
+from troupe._feed import Interest
+from troupe._results import Position
 
 
 def release(name: str, fee: bool = False, tips: bool = False, bonus: str = "bonus") -> Any:
@@ -26,6 +31,16 @@ def release(name: str, fee: bool = False, tips: bool = False, bonus: str = "bonu
     cls: Any = type("Order", (Aggregate,), members, name=name)
     cls.events = {"Paid": paid, "Tipped": tipped}
     return cls
+
+
+class Parked(unittest.TestCase):
+    def test_an_event_that_the_node_has_upcast_is_not_upcast_again_when_it_is_redriven(self) -> None:
+        event = Stored(b'{"n":5}', "tally", "a", 1, "Added", 1, 0, Position(0, 1))
+        event._data_version = 2
+        parked = json.loads(_tables._parked_text(event, "", 1))
+        self.assertEqual(parked["envelope"]["dataVersion"], 2)  # Workers in other languages read this name.
+        redriven = Interest([Tally]).decode(_tables._parked_event(parked))
+        self.assertEqual((redriven.version, redriven.data), (1, Added(5)))
 
 
 class Readers(Projected):

@@ -5,6 +5,8 @@ import sys
 import tempfile
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
+from unittest import mock
 
 import troupe
 from bed import Bed
@@ -12,6 +14,7 @@ from cluster import Member
 from tally import Added, Tally
 from test_codec import FULL
 from troupe import Aggregate, AsyncClient, Command, Query, command, event
+from troupe._link import address
 
 
 @event(name="Added")
@@ -28,6 +31,34 @@ class OldTally(Aggregate, name="aging"):
     @command
     def add(self, n: int) -> OldAdded:
         return OldAdded(n)
+
+
+class Balancers(Bed):
+    async def backoffs_at(self, url: str) -> list[int]:
+        """Tells a worker that node 2 is at `url`. Returns the exponents of its first pauses between attempts there."""
+        exponents: asyncio.Queue[int] = asyncio.Queue()
+
+        def learn(sessions: Any, nodes: list[bytes]) -> None:
+            sessions._named = {address(url): 2}
+            sessions._spread()
+
+        def pause(tries: int) -> float:
+            exponents.put_nowait(tries)
+            return 0
+
+        with mock.patch("troupe._sessions.pause", pause), mock.patch("troupe._sessions.Sessions._learn", learn):
+            async with await self.work(Tally):
+                return [await asyncio.wait_for(exponents.get(), 30) for _ in range(4)]
+
+    async def test_a_worker_backs_off_from_an_address_that_closes_each_connection(self) -> None:
+        server = await asyncio.start_server(lambda _, writer: writer.close(), "127.0.0.1", 0)
+        self.stack.callback(server.close)
+        self.assertEqual(await self.backoffs_at("tcp://%s:%d" % server.sockets[0].getsockname()), [0, 1, 2, 3])
+
+    async def test_a_worker_backs_off_from_an_address_that_leads_to_a_node_that_it_serves(self) -> None:
+        with self.assertLogs("troupe") as logs:
+            self.assertEqual(await self.backoffs_at(f"tcp://localhost:{self.node.port}"), [0, 1, 2, 3])
+        self.assertNotIn("retrying", str(logs.output))  # Each attempt has reached the node.
 
 
 class Workers(Bed):
