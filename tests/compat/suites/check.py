@@ -120,6 +120,9 @@ def skipped_tests(path, twins, excused):
 def jobs_of(version, folder, later, everything):
     with tarfile.open(HERE / f"{RELEASES[version]}.tar.gz") as archive:
         archive.extractall(folder)
+    if (folder / "docs").exists():  # tolerant.py reads these pages of the release instead of today's.
+        (folder / "manual").mkdir()
+        (folder / "docs").rename(folder / "manual/docs")
     for name in "tests", "docs", "proto", "build":
         os.symlink(ROOT / name, folder / name)
     later, excused, files = [] if everything else later, [] if everything else known(version), {}
