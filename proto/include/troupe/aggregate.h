@@ -226,10 +226,10 @@ struct troupe_personal {
 	 * event has no personal data. */
 	const char *field;
 	const char *subject; /* the kind of person, such as "customer" */
-	/* The field that holds the person's id. "who" is looked up in the nearest message around
-	 * `field` that has it, or else at the top of the entity's latest event that has it. "$.who"
-	 * means only the latter, "./who" the field's own message, and "../who" the one above it. NULL
-	 * means the id of the entity. */
+	/* The field that holds the person's id. "who" is looked up beside `field`, then at the top
+	 * of the entity's latest event that has it, then in the messages around `field`. "./who" means
+	 * only the first, "$.who" only the second, and "../who" the message above the field's own.
+	 * NULL means the id of the entity. */
 	const char *by;
 	const char *stand_in; /* the replacement value as JSON; optional for a string field */
 	uint32_t version;     /* the event's stored version; 0 means the current version */

@@ -25,8 +25,9 @@ class Personal:
         address: Annotated[str, Personal("customer", by="customer_id")]
 
     - `subject`: the kind of person. A marker outlasts the release that has it.
-    - `by`: the field with the person's id, in the nearest class around the marked one or else in the entity's latest
-      event that has it. "$.who" means only the latter, and "../who" one class up. By default the entity's id counts.
+    - `by`: the field with the person's id. It is looked up beside the marked one, then at the top of the entity's
+      latest event that has it, then in the classes around the field. "$.who" means only the second, and "../who" one
+      class up. By default the entity's id counts.
     - `stand_in`: the value that replaces the whole field. A `str`, or a list of them, needs none.
     """
 

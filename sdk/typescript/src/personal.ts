@@ -6,8 +6,9 @@ export interface Personal {
   /** The kind of person, such as "customer". A marker outlasts the release that has it. */
   subject: string;
   /**
-   * The field with the person's id, in the nearest object around the marked one or else in the entity's latest event
-   * that has it. "$.who" means only the latter, and "../who" one object up. By default the entity's id counts.
+   * The field with the person's id. It is looked up beside the marked one, then at the top of the entity's latest event
+   * that has it, then in the objects around the field. "$.who" means only the second, and "../who" one object up. By
+   * default the entity's id counts.
    */
   by?: string;
   /** The value that replaces the whole field, as it is stored in JSON. A string, or a list of them, needs none. */

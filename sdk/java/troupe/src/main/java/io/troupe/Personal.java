@@ -14,9 +14,9 @@ public @interface Personal {
     String value();
 
     /**
-     * Returns the stored name of the field with the person's id, in the nearest record around the component or else in
-     * the entity's latest event that has it. "$.who" means only the latter, and "../who" one record up. By default the
-     * entity's id is the person's.
+     * Returns the stored name of the field with the person's id. It is looked up beside the component, then at the top
+     * of the entity's latest event that has it, then in the records around the component. "$.who" means only the
+     * second, and "../who" one record up. By default the entity's id is the person's.
      */
     String by() default "";
 
