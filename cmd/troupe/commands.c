@@ -492,8 +492,8 @@ const struct tr_command tr_commands[] = {
 		"troupe process resume checkout\n", 1, 1, TR_FLAG_CLIENT, tr_process_control},
 	{"process skip", "NAME EVENT", "skip the event at which a process manager has stalled",
 		"EVENT is SHARD:OFFSET, as shown by process list and in the log. The commands\n"
-		"for that event are not sent, and other events continue. An event that can be\n"
-		"handled is not skipped.\n",
+		"for that event are not sent, and other events continue. A run that has begun\n"
+		"is ended, even if it has not stalled.\n",
 		"troupe process skip checkout 12:345\n", 2, 2, TR_FLAG_CLIENT, tr_process_control},
 	{"process continue", "NAME EVENT",
 		"continue an event whose run differs from an earlier run",

@@ -56,7 +56,7 @@ export function showProcesses(place, parameters, signal) {
 			await checkName(name, status);
 		}
 		if (!await confirmed(`${name}: skip the event ${event}?`, "Skip", el("p", null,
-			"The commands for this event are never sent. If the event turns out to be readable, it is not skipped."))) {
+			"The remaining commands for this event are never sent. A run that has begun ends, even if it is healthy."))) {
 			return "";
 		}
 		await (inWorker ? post(pathOf("processes", name, "skip"), {event: `${shard}:${offset}`})
