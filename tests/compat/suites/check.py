@@ -60,7 +60,8 @@ def run_python(path, settings):
 def compile_typescript(folder, sources):
     """The private modules of the package are loaded at run time, so that a missing one fails only its own tests."""
     os.symlink(ROOT / "build/typescript/node_modules", folder / "node_modules")
-    shutil.copytree(ROOT / "docs/shop/typescript", folder / "shop")
+    for name in "shop", "recipes":
+        shutil.copytree(ROOT / "docs" / name / "typescript", folder / name)
     shutil.copy(HERE / "tolerant.js", folder / "test")
     (folder / "package.json").write_text('{"type": "module"}')
     said = run(["tsc", "--strict", "--target", "es2022", "--lib", "es2022", "--module", "node16", "--skipLibCheck",
@@ -120,10 +121,7 @@ def skipped_tests(path, twins, excused):
 def jobs_of(version, folder, later, everything):
     with tarfile.open(HERE / f"{RELEASES[version]}.tar.gz") as archive:
         archive.extractall(folder)
-    if (folder / "docs").exists():  # tolerant.py reads these pages of the release instead of today's.
-        (folder / "manual").mkdir()
-        (folder / "docs").rename(folder / "manual/docs")
-    for name in "tests", "docs", "proto", "build":
+    for name in "tests", "proto", "build":
         os.symlink(ROOT / name, folder / name)
     later, excused, files = [] if everything else later, [] if everything else known(version), {}
     for path in sorted([*folder.glob("sdk/python/tests/test_*.py"), *folder.glob("sdk/typescript/test/*.test.ts")]):

@@ -9,6 +9,7 @@ import unittest
 from pathlib import Path
 from unittest import mock
 
+import manual
 import troupe
 
 
@@ -22,13 +23,6 @@ def supply_private_names(source):
                 sys.modules[name] = vars(troupe)[name.partition(".")[2]] = mock.MagicMock()
 
 
-def prefer_pages_of_release(root):
-    """Lets `manual.Page` read the pages that the release's archive has, which check.py has put under `root`."""
-    manual = importlib.import_module("manual")
-    page = manual.Page
-    manual.Page = lambda path: page(path, root) if (root / path).exists() else page(path)
-
-
 class Result(unittest.TextTestResult):
     def stopTest(self, test):
         failed = [getattr(one, "test_case", one) for one, _ in self.failures + self.errors]
@@ -38,7 +32,7 @@ class Result(unittest.TextTestResult):
 if __name__ == "__main__":
     for path in Path().glob("*.py"):
         supply_private_names(path.read_text())
-    prefer_pages_of_release(Path("../../../manual"))
+    setattr(manual, "Page", functools.partial(manual.Page, root="../../.."))  # Reads the pages in the archive.
     setattr(unittest.TestCase, "assertRaisesRegex",
             lambda self, cls, _, *more, **named: self.assertRaises(cls, *more, **named))
     setattr(mock.patch, "object", functools.partial(mock.patch.object, create=True))
