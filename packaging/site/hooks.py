@@ -72,16 +72,25 @@ def on_post_page(output: str, page: Any, config: Any) -> str:
     return re.sub(r"assets/javascripts/workers/search\.\w+\.min\.js", "search.js", output)
 
 
+def read_keywords() -> dict[str, str]:
+    lines = Path(__file__).with_name("keywords.txt").read_text().splitlines()
+    pairs = (line.split(": ", 1) for line in lines if not line.startswith("#"))
+    return {section.replace("#", ".html#"): words for section, words in pairs}
+
+
 def on_post_build(config: Any) -> None:
     shutil.copy(Path(search.__file__).parent / "templates/search/lunr.js", config.site_dir)
     generated.write_javadoc(Path(config.site_dir, "javadoc"))
     path = Path(config.site_dir, "search/search_index.json")
     index = json.loads(path.read_text())
     weights = {page.stem: WEIGHTS.get(title, 1) for title, pages in sizes.sections().items() for page in pages}
+    keywords = read_keywords()
     for entry in index["docs"]:
         name = entry["location"].partition(".html")[0]
         entry["weight"] = weights.get(name, min(WEIGHTS.values()))
-        entry.update(SECTIONS.get(entry["location"], {}))
+        entry.update(SECTIONS.get(entry["location"], {}), keywords=keywords.pop(entry["location"], ""))
         if name in LISTINGS or "#" not in entry["location"]:
             entry.update(text="", code="")
+    if keywords:
+        raise SystemExit("packaging/site/keywords.txt names sections that do not exist: " + ", ".join(keywords))
     path.write_text(json.dumps(index))

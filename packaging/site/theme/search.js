@@ -1,6 +1,7 @@
 // Replaces the theme's search worker, which does not stem, and ranks a heading with one of the words above a section
 // with all of them. This one ranks sections by BM25F (Robertson and Zaragoza, 2009), adds what the rest of the page
-// says, knows the words of other systems, and prefers guides to references. It uses only the stemmer of lunr.
+// says, knows the words of other systems (below, and ../keywords.txt), and prefers guides to references. It uses only
+// the stemmer of lunr.
 importScripts("lunr.js");
 
 const [SETUP, READY, QUERY, RESULT] = [0, 1, 2, 3];
@@ -42,7 +43,7 @@ const SYNONYMS = `
 const STOP_WORDS = new Set(`a an and are as at be by can do does for from how i if in into is it its my of on or s
   should that the their there this to via what when where which why will with you your`.split(/\s+/));
 // For each field (hooks.py), what an occurrence of a word counts, and how much a long field dilutes it (BM25's b).
-const FIELDS = { title: [5, 0.4], page: [1.5, 0.3], text: [1, 0.6], code: [0.15, 0.6] };
+const FIELDS = { title: [5, 0.4], keywords: [4, 0.1], page: [1.5, 0.3], text: [1, 0.6], code: [0.15, 0.6] };
 const SATURATION = 1.5; // BM25's k1
 // What these count, where a query's word in the section counts 1.
 const [SYNONYM, PREFIX, OTHER_FORM, IN_PAGE, PHRASE] = [0.8, 0.5, 0.85, 0.4, 0.25];
