@@ -20,6 +20,14 @@ from typing import TypedDict
 from runner import processes
 
 OLD = "build/release-check/0.14.0"
+# Each commit gets seeds of its own. Those from 2^40 on have all kinds of faults.
+SEEDS = '-k -j "$(nproc)" -s $((0x1$(git rev-parse HEAD | cut -c1-10)))'
+CLUSTERSIM = 'make -j"$(nproc)" campaign-build && build/campaign/tests/clustersim/clustersim'
+# `make chaos` takes hours. In parts, an interruption loses less.
+CHAOS = {"node": "test_history.py test_rig.py kill.py powercut.py upgrade.py", "disk": "damage.py",
+         "members": "calc_cluster.py transfers.py recovery.py grow.py failover.py zones.py", "sweeps": "sweeps.py",
+         "cluster": "cluster.py", "backups": "backups.py", "workers": "workers.py", "together": "together.py",
+         "day": "clustersim"}
 # The short ones come first, so that a fault shows early.
 CHECKS = {
     "lint": 'make -j"$(nproc)" lint',
@@ -36,12 +44,17 @@ CHECKS = {
     "openapi-clients": "make interop-clients",
     "fuzz": "make fuzz",
     "spin": "make spin",
-    "everything": "make chaos-everything",
-    "everything-java": "make chaos-everything-java",
+    "everything": "make chaos-everything CHAOS_ROUNDS='--seconds 600'",
+    "everything-java": "make chaos-everything-java CHAOS_ROUNDS='--seconds 300'",
     "workers-java": "make chaos-workers-java",
     "mutants": "make mutants",
-    "sim": 'make sim SEEDS=100000 JOBS="$(nproc)"',
-    "chaos": "make chaos"}
+    "sim-groups": f"make tools && build/release/tests/sim/sim -n 100000 {SEEDS}",
+    "sim-nights": f"{CLUSTERSIM} nights -n 100 {SEEDS}",
+    **{f"sim-{world or 'clusters'}": f"{CLUSTERSIM} {world} -n 20000 {SEEDS}"
+       for world in ("", "sweeps", "disasters", "together", "runs")},
+    "effects": "make tools typescript && EFFECTS_LONG=1 python3 tests/integration/effects.py",
+    **{f"chaos-{name}": f"make tools typescript && python3 tests/chaos/all.py {programs}"
+       for name, programs in CHAOS.items()}}
 SKIPPED = re.compile(r"^\S.*: skipped\b.*|^.*\bskipped=[1-9].*|^.*\bSKIPPED\b.*", re.M)
 
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """All chaos runs one after the other: at full length (`make chaos`), or --short for the tests.
 
-    all.py [--short] [--seed N]
+    all.py [--short] [--seed N] [PROGRAM]...
 
 Ends with what failed and one line "N passed, N failed"; a run that this machine cannot do is
 skipped, with the reason. TROUPED names the daemon; otherwise the release build is used.
@@ -104,14 +104,20 @@ def main(short=False):
 	args = argparse.ArgumentParser(description=__doc__.split("\n")[0])
 	args.add_argument("--short", action="store_true")
 	args.add_argument("--seed", type=int)
+	args.add_argument("programs", nargs="*", help="only the runs of these programs, such as damage.py")
 	got = args.parse_args()
+	runs = SHORT if short or got.short else FULL
+	if unknown := set(got.programs) - {os.path.basename(words[0]) for _, words, _ in runs}:
+		args.error(f"no run has the program {min(unknown)}")
 	if not os.access(rig.program("trouped"), os.X_OK):
 		print(f"no daemon at {rig.program('trouped')}: make, or set TROUPED")
 		print("0 passed, 1 failed")
 		return 1
 	results = []
 	failures = []
-	for name, words, seconds in SHORT if short or got.short else FULL:
+	for name, words, seconds in runs:
+		if got.programs and os.path.basename(words[0]) not in got.programs:
+			continue
 		result, last = one(name, words, seconds, got.seed)
 		results.append(result)
 		if result == "FAILED":

@@ -49,6 +49,11 @@ class LongRuns(unittest.TestCase):
         for line in "OK (skipped=2)", "models not verified, skipped=1", "power cut: SKIPPED, 3 s":
             self.assertRegex(line, release_check.SKIPPED)
 
+    def test_the_parts_of_chaos_leave_out_no_run(self):
+        table = Path(ROOT, "tests/chaos/all.py").read_text().partition("FULL = (")[2].partition("\n)")[0]
+        programs = {name.replace("CLUSTERSIM", "clustersim") for name in re.findall(r'\["?([\w.]+)', table)}
+        self.assertCountEqual(" ".join(release_check.CHAOS.values()).split(), programs)
+
     def test_every_check_names_targets_and_scripts_that_exist(self):
         commands = "\n".join(release_check.CHECKS.values())
         rules = subprocess.run(["make", "-C", ROOT, "-pn", "help"], text=True, capture_output=True).stdout
