@@ -261,6 +261,13 @@ class Check(ClusterTest):
         lines = self.call(cluster, "cluster", "check", "--json", code=DENIED).lines
         self.assertEqual([line["shard"] for line in lines], [1])
 
+    def test_a_node_that_denies_access_to_its_sweeps_is_not_called_silent(self):
+        cluster = self.cluster(count=2)
+        for node in cluster.nodes.values():
+            node.answer = lambda call, other=node.answer: (
+                Answer(code=UNAUTHENTICATED, error="a token is needed") if call.name == "sweeps" else other(call))
+        self.assertIn("n2: denied access", run_troupe("sweep", "status", url=cluster.url).out)
+
 
 class Reads(ClusterTest):
     def test_stale_and_after_are_sent(self):

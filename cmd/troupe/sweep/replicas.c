@@ -20,7 +20,8 @@ struct replicas {
 	struct node_sweeps {
 		json_t *seen; /* the last response; NULL before the first */
 		bool silent;
-	} * nodes; /* one for each member */
+		bool denied; /* it is silent because it has denied access */
+	} * nodes;           /* one for each member */
 };
 
 static enum tr_exit replicas_open(const struct tr_options *options, struct replicas *out)
@@ -53,12 +54,14 @@ static void replicas_ask(struct replicas *replicas)
 			continue;
 		}
 		json_decref(node->seen);
-		node->silent =
-			!member->reachable || tr_cluster_ask_member(replicas->options,
-						      member->node == replicas->own ? NULL : member,
-						      &call, &answer) != TR_DONE;
-		node->seen =
-			node->silent ? NULL : cmd_json_parse(answer.payload, answer.payload_size);
+		const struct tr_member *callee = member->node == replicas->own ? NULL : member;
+		const enum tr_exit code =
+			member->reachable
+				? tr_cluster_ask_member(replicas->options, callee, &call, &answer)
+				: TR_UNAVAILABLE;
+		node->denied = code == TR_DENIED;
+		node->seen = code == TR_DONE ? cmd_json_parse(answer.payload, answer.payload_size)
+					     : NULL;
 		troupe_answer_free(&answer);
 		node->silent = cmd_count_of(node->seen, "node") != member->node;
 		const json_t *shards = json_object_get(node->seen, "shards");
@@ -106,7 +109,12 @@ static enum tr_exit replicas_report(const struct replicas *replicas)
 	for (size_t i = 0; i < replicas->topology.member_count; i++) {
 		const struct node_sweeps *node = &replicas->nodes[i];
 		const struct tr_member *member = &replicas->topology.members[i];
-		if (node->silent && member->reachable) {
+		if (node->denied) {
+			code = TR_FAIL(TR_UNAVAILABLE,
+				"%s denied access, so this command cannot follow the sweep there. "
+				"Check with `troupe sweep status` and a token that has `status`",
+				tr_table_member(member).text);
+		} else if (node->silent && member->reachable) {
 			code = TR_FAIL(TR_UNAVAILABLE,
 				"%s did not respond; it keeps the data if it is down. The cluster "
 				"still hears it, so check that this command can reach %s",
@@ -156,6 +164,7 @@ static void replicas_add_node(const struct replicas *replicas, size_t index, str
 	const struct node_sweeps *node = &replicas->nodes[index];
 	const struct tr_member *member = &replicas->topology.members[index];
 	const char *stall = cmd_text_of(node->seen, "stall");
+	const char *silence = node->denied ? "denied access" : "did not respond";
 	const size_t open = replicas_count(replicas, node, true);
 	if (replicas->options->json) {
 		pr_buffer_str(out, out->data[out->size - 1] == '[' ? "{" : ",{");
@@ -163,13 +172,13 @@ static void replicas_add_node(const struct replicas *replicas, size_t index, str
 		pr_json_bool(out, "complete", !node->silent && open == 0);
 		pr_json_uint(out, "sweeping", open);
 		pr_json_uint(out, "rewriting", replicas_count(replicas, node, false));
-		pr_json_text(out, "problem", node->silent ? "did not respond" : stall);
+		pr_json_text(out, "problem", node->silent ? silence : stall);
 		pr_buffer_str(out, "}");
 		return;
 	}
 	tr_escape_printf(out, "%s: ", tr_table_member(member).text);
 	if (node->silent || open == 0) {
-		pr_buffer_str(out, node->silent ? "did not respond" : "all sweeps are complete");
+		pr_buffer_str(out, node->silent ? silence : "all sweeps are complete");
 	} else {
 		tr_escape_printf(out,
 			"%zu replicas are sweeping, and %zu of them are still rewriting their "
