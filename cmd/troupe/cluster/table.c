@@ -125,6 +125,7 @@ static void add_members(const struct tr_topology *topology, struct pr_buffer *ou
 /* The conditions of a group that the summary reports. */
 enum group_condition {
 	GROUP_NO_LEADER,
+	GROUP_UNREPORTED,       /* no replica has reported to this coordinator yet */
 	GROUP_UNDER_REPLICATED, /* the group has fewer reachable voters than it should */
 	GROUP_MOVING,
 	GROUP_ZONE_BOUND,   /* the loss of one zone would cost the group its quorum */
@@ -168,6 +169,8 @@ static bool group_is(
 	switch (condition) {
 	case GROUP_NO_LEADER:
 		return group->leader == 0;
+	case GROUP_UNREPORTED:
+		return group->term == 0 && group->replica_count == 0;
 	case GROUP_UNDER_REPLICATED:
 		/* In a terminal, a cluster of one node does not count as under-replicated, since it
 		 * can have no more replicas. In piped output it does. */
@@ -274,6 +277,7 @@ static void add_summary(const struct tr_topology *topology, struct pr_buffer *ou
 		cluster_table_count_groups(topology, GROUP_MOVING),
 		cluster_table_count_groups(topology, GROUP_LAGGING) > 0 ? "; replicas are behind"
 									: "");
+	add_those(topology, "not reported yet", GROUP_UNREPORTED, out);
 	add_those(topology, "without a leader", GROUP_NO_LEADER, out);
 	add_those(topology, "under-replicated", GROUP_UNDER_REPLICATED, out);
 	add_those(topology, "moving", GROUP_MOVING, out);

@@ -53,6 +53,7 @@ static const char *const table =
 	"       0  unknown         ipc:///x\n"
 	"\n"
 	"5 groups: 4 led, 2 with all replicas, 3 moving; replicas are behind\n"
+	"  not reported yet    2\n"
 	"  without a leader    2\n"
 	"  under-replicated    2-meta\n"
 	"  moving              1-2, meta\n"
