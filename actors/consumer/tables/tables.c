@@ -222,7 +222,7 @@ static void tables_plan_waiting(struct ac_task *task)
 		return;
 	}
 	const char *problem = AC_TEXT(task,
-		live > own ? "{1}; to go back, " REBUILD
+		live > own ? "{1}; that is normal until a deploy ends; to go back, " REBUILD
 		: ac_json_number(task->state, "aborted") == own
 			? "{1}; the rebuild was aborted; " REBUILD
 		: ac_json_child(task->state, "next") != NULL
