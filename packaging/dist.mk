@@ -38,7 +38,7 @@ ALL_LDFLAGS += -Wl,--disable-new-dtags,-rpath,'$$ORIGIN/../lib' \
 endif
 
 # DIST_ARGS=Python or Archive.test_... runs a part.
-test-dist:
+test-dist: kubernetes
 	$(Q)sh packaging/deps.sh packages
 	$(Q)$(MAKE) --no-print-directory dist
-	$(Q)$(PYTHON) tests/packages/downloads.py $(DIST_ARGS)
+	$(Q)PATH="$$PATH:$(KUBERNETES)/bin" $(PYTHON) tests/packages/downloads.py $(DIST_ARGS)

@@ -53,11 +53,12 @@ interop-oidc:
 
 # The chart at a real API server. KUBERNETES=prefix has helm, kubectl, kube-apiserver and etcd in its bin.
 KUBERNETES ?= $(CURDIR)/$(INTEROP)/kubernetes
-.PHONY: interop-helm
-interop-helm:
-	$(Q)$(MAKE) --no-print-directory V=release trouped
+.PHONY: kubernetes interop-helm
+kubernetes:
 	$(Q)[ -d $(KUBERNETES) ] || ! command -v micromamba > /dev/null || micromamba create -q -y -p $(KUBERNETES) \
 	  -c conda-forge kubernetes-helm kubernetes-server=1.34 kubernetes-client=1.34 etcd
+interop-helm: kubernetes
+	$(Q)$(MAKE) --no-print-directory V=release trouped
 	$(Q)if [ -d $(KUBERNETES) ]; then PATH=$(KUBERNETES)/bin:$$PATH $(PYTHON) tests/interop/helm.py; \
 	else echo "Helm: skipped, no micromamba and no KUBERNETES"; fi
 

@@ -38,8 +38,8 @@ CHECKS = {
     "memory": "make tools && ROOM_SECONDS=60 ROOM_ENTITIES=1000000 python3 tests/integration/room.py",
     "upgrade": f'mkdir -p {OLD} && git archive 199b906e | tar -x -C {OLD} && make -j"$(nproc)" -C {OLD} && '
                f"make tools && python3 tests/interop/rolling_upgrade.py {OLD}/build/release/cmd/trouped/trouped",
-    "downloads": "make test-dist",
-    "packages": "make test-packages",
+    "downloads": 'make -j"$(nproc)" test-dist',
+    "packages": 'make -j"$(nproc)" test-packages',
     "interop": "make interop",
     "openapi-clients": "make interop-clients",
     "fuzz": "make fuzz",

@@ -48,6 +48,11 @@ def proxies() -> dict[str, str]:
     return {**found, "http_proxy": of_apt} if "://" in of_apt else found
 
 
+def outside() -> dict[str, str]:
+    """Returns the environment for entering a tree. Its PATH also finds the first programs inside the tree."""
+    return {**os.environ, "PATH": PATH}
+
+
 def forget_unused() -> None:
     for path in set(glob.glob(os.path.join(KEPT, "[0-9a-f]" * 12))) - used:
         shutil.rmtree(path)
@@ -110,7 +115,7 @@ class Box:
                 HERE + "/enter.sh", folder, ":".join(tree.layers), "ro" if read_only else "rw", *binds, "--",
                 *self.inside, *command]
         with open(self.log, "w") as log:
-            self.process = subprocess.Popen(line, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+            self.process = subprocess.Popen(line, stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=outside())
 
     def said(self) -> str:
         with open(self.log, errors="replace") as log:
@@ -132,7 +137,7 @@ class Box:
         """Beside process 1, as its user."""
         enter = ["nsenter", "--target", str(self.pid), "--mount", "--pid", "--net", "--uts", "--ipc", "--root", "--wd"]
         return subprocess.run([*enter, *self.inside, *words], stdin=subprocess.DEVNULL, capture_output=True, text=True,
-                              timeout=5 * PATIENCE)
+                              timeout=5 * PATIENCE, env=outside())
 
     def sh(self, script: str) -> str:
         done = self.attempt("sh", "-ec", script)
