@@ -64,6 +64,7 @@ struct ac_misread {
 	/* For AC_MISREAD_UNKNOWN: a field that only the reader has at that place (a likely rename),
 	 * or NULL. */
 	const char *renamed;
+	const Troupe__Work__Shape *writer; /* the writer's shape at that place, with `renamed` */
 	/* For AC_MISREAD_VALUE: the enum value as the writer declares it, or NULL. */
 	const char *value;
 	/* For AC_MISREAD_UNKNOWN, if `path` ends with "?": the undeclared field's name in the

@@ -50,7 +50,7 @@ struct advice {
 };
 
 /* Appends each further field to which the upcaster must give a value, between two texts. The
- * comparison stops at the first mismatch, so `why` names none of these fields. A field with a
+ * comparison stops at the first mismatch, so `why` names none of these fields. A new field with a
  * default counts only beside a likely rename, where the old field may have been split. */
 static void advice_add_new_fields(
 	const struct advice *advice, const char *before, const char *after, struct pr_buffer *out)
@@ -60,7 +60,9 @@ static void advice_add_new_fields(
 		const char *named = advice->renamed != NULL ? advice->renamed : advice->field;
 		if (json_object_get(advice->stored, field->name) == NULL &&
 			strcmp(field->name, named) != 0 &&
-			(!field->optional || advice->renamed != NULL)) {
+			(!field->optional ||
+				(advice->renamed != NULL && ac_shape_field(advice->why->writer,
+								    field->name) == NULL))) {
 			pr_buffer_printf(out, "%s%s%s", before, field->name, after);
 		}
 	}

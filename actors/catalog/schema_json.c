@@ -269,6 +269,7 @@ static bool walk_lacks_field(struct ac_walk *walk, const Troupe__Work__Shape *re
 		if (ac_shape_field(writer, field->name) == NULL &&
 			(walk->why->renamed == NULL || strcmp(field->type, written->type) == 0)) {
 			walk->why->renamed = field->name;
+			walk->why->writer = writer;
 		}
 	}
 	return false;

@@ -90,6 +90,12 @@ class Admission(Releases):
                       self.rejection(split, language="typescript"))
         self.assertIn("that renames n to net and gives tax a value", self.rejection(split, language="java"))
 
+    def test_the_suggested_upcaster_leaves_an_old_field_its_default(self) -> None:
+        self.by_hand(self.hand(**release("1", stored=[N, FEE])), self.add(5))
+        said = self.rejection(release("2", stored=[{"name": "net", "type": "int64"}, FEE]), language="python")
+        upcast = eval(said[said.index("upcast=") + 7:said.index(") above class")], {"THE_NEW_VALUE": "?"})
+        self.assertEqual(upcast[1]({"n": 5}), {"net": 5})
+
     def test_after_a_rollback_a_new_release_must_also_read_what_the_older_one_has_stored(self) -> None:
         old = self.hand(**release("1", stored=[N, FEE]))
         self.leave(self.hand(**release("2")))
