@@ -261,6 +261,15 @@ class Check(ClusterTest):
         lines = self.call(cluster, "cluster", "check", "--json", code=DENIED).lines
         self.assertEqual([line["shard"] for line in lines], [1])
 
+    def test_neither_is_one_whose_peer_is_dead_or_whose_group_has_not_reported(self):
+        cluster = self.cluster(count=2)
+        cluster.hashes = {1: self.replica([9, 4, 2])}
+        cluster.members[1].update(state="dead", reachable=False)
+        cluster.groups[:2] = {"replicas": [], "target": [1, 2]}, {"target": [1]}
+        result = self.call(cluster, "cluster", "check")
+        self.assertEqual(result.out, "shard 1      equal   on 1: 1 to 4, same@4\n")
+        self.assertIn("1 equal, 0 differ, 2 not compared", result.err)
+
     def test_a_node_that_denies_access_to_its_sweeps_is_not_called_silent(self):
         cluster = self.cluster(count=2)
         for node in cluster.nodes.values():

@@ -118,11 +118,15 @@ static uint64_t missing_at(const struct check *check, const struct tr_group *gro
 /* Returns true if, for want of responses, no two replicas of the shard can be compared. */
 static bool check_lacks_replicas(const struct check *check, const struct tr_group *group)
 {
+	/* Until a group has reported to the coordinator, only its target is known. */
+	const bool is_known = group->replica_count > 0;
 	size_t heard = 0;
 	for (size_t i = 0; i < check->count; i++) {
-		heard += tr_group_replica(group, check->all[i].node) != NULL;
+		const uint64_t node = check->all[i].node;
+		heard += is_known ? tr_group_replica(group, node) != NULL
+				  : tr_group_targets(group, node);
 	}
-	return check->silent > 0 && heard < 2 && heard < group->replica_count;
+	return heard < 2 && heard < (is_known ? group->replica_count : group->target_count);
 }
 
 static void check_add_json(
