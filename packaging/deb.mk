@@ -30,7 +30,7 @@ deb:
 	$(Q)rm -rf "$(DEB_DIR)/troupe-packing" && ls "$(DEB_DIR)"/*.deb
 
 # As root, with Debian's mirror at hand. PACKAGES_ARGS=Debian or Containers runs one half.
-test-packages: kubernetes
+test-packages: interop-tools
 	$(Q)sh packaging/deps.sh packages
 	$(Q)$(MAKE) --no-print-directory deb
-	$(Q)PATH="$$PATH:$(KUBERNETES)/bin" $(PYTHON) tests/packages/check.py $(PACKAGES_ARGS)
+	$(Q)$(WITH_TOOLS) $(PYTHON) tests/packages/check.py $(PACKAGES_ARGS)

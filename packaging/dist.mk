@@ -38,7 +38,7 @@ ALL_LDFLAGS += -Wl,--disable-new-dtags,-rpath,'$$ORIGIN/../lib' \
 endif
 
 # DIST_ARGS=Python or Archive.test_... runs a part.
-test-dist: kubernetes
+test-dist: interop-tools
 	$(Q)sh packaging/deps.sh packages
 	$(Q)$(MAKE) --no-print-directory dist
-	$(Q)PATH="$$PATH:$(KUBERNETES)/bin" $(PYTHON) tests/packages/downloads.py $(DIST_ARGS)
+	$(Q)$(WITH_TOOLS) $(PYTHON) tests/packages/downloads.py $(DIST_ARGS)

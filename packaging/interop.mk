@@ -4,6 +4,15 @@
 INTEROP := build/interop
 GO_ENV  := GOPATH=$(CURDIR)/$(INTEROP)/go GOCACHE=$(CURDIR)/$(INTEROP)/go-cache GOFLAGS=-modcacherw
 
+# Installs packages of conda-forge into a prefix, unless it exists or there is no micromamba.
+conda = [ -d $(1) ] || ! command -v micromamba > /dev/null || micromamba create -q -y -p $(1) -c conda-forge $(2)
+# Programs that Debian 12 lacks, or has too old. Those on the PATH go first.
+TOOLS := $(CURDIR)/$(INTEROP)/tools
+WITH_TOOLS = PATH="$$PATH:$(TOOLS)/bin"
+.PHONY: interop-tools
+interop-tools:
+	$(Q)$(call conda,$(TOOLS),kubernetes-helm docker-compose gradle openjdk=17 nodejs=22)
+
 .PHONY: interop
 interop: sdk interop-metrics interop-kafka interop-history interop-bucket interop-oidc interop-helm interop-webhooks interop-jvm
 	$(Q)$(MAKE) --no-print-directory V=release all
@@ -16,7 +25,7 @@ interop: sdk interop-metrics interop-kafka interop-history interop-bucket intero
 	  $(if $(shell command -v go),"$(INTEROP)/mangos")
 	$(Q)python3 tests/interop/python.py
 	$(Q)python3 tests/interop/python_types.py
-	$(Q)python3 tests/interop/typescript.py
+	$(Q)NEWER_NODE=$(or $(NEWER_NODE),$(wildcard $(TOOLS)/bin/node),node) python3 tests/interop/typescript.py
 	$(Q)python3 tests/interop/develop.py
 	$(Q)$(MAKE) --no-print-directory typescript
 	$(Q)python3 tests/interop/typescript_schemas.py
@@ -28,8 +37,8 @@ interop: sdk interop-metrics interop-kafka interop-history interop-bucket intero
 
 # `troupe init java`, and the examples for Spring Boot and Kotlin. This installs into Maven's local repository.
 .PHONY: interop-jvm
-interop-jvm: install-java
-	$(Q)$(PYTHON) tests/interop/java_project.py
+interop-jvm: install-java interop-tools
+	$(Q)$(WITH_TOOLS) $(PYTHON) tests/interop/java_project.py
 	$(Q)$(PYTHON) tests/interop/jvm_examples.py
 
 # Backups against a real S3 server. WEED=program uses that SeaweedFS instead of conda-forge's.
@@ -37,8 +46,7 @@ WEED ?= $(CURDIR)/$(INTEROP)/seaweedfs/bin/weed
 .PHONY: interop-bucket
 interop-bucket:
 	$(Q)$(MAKE) --no-print-directory V=release all
-	$(Q)[ -x $(WEED) ] || ! command -v micromamba > /dev/null || \
-	  micromamba create -q -y -p $(CURDIR)/$(INTEROP)/seaweedfs -c conda-forge seaweedfs=4.18
+	$(Q)[ -x $(WEED) ] || $(call conda,$(CURDIR)/$(INTEROP)/seaweedfs,seaweedfs=4.18)
 	$(Q)if [ -x $(WEED) ]; then export WEED=$(WEED); \
 	  $(PYTHON) tests/integration/backup_bucket.py && $(PYTHON) tests/integration/backup_follow.py && \
 	  $(PYTHON) tests/integration/backup_standby.py && $(PYTHON) tests/interop/bucket.py loss; \
@@ -53,12 +61,10 @@ interop-oidc:
 
 # The chart at a real API server. KUBERNETES=prefix has helm, kubectl, kube-apiserver and etcd in its bin.
 KUBERNETES ?= $(CURDIR)/$(INTEROP)/kubernetes
-.PHONY: kubernetes interop-helm
-kubernetes:
-	$(Q)[ -d $(KUBERNETES) ] || ! command -v micromamba > /dev/null || micromamba create -q -y -p $(KUBERNETES) \
-	  -c conda-forge kubernetes-helm kubernetes-server=1.34 kubernetes-client=1.34 etcd
-interop-helm: kubernetes
+.PHONY: interop-helm
+interop-helm:
 	$(Q)$(MAKE) --no-print-directory V=release trouped
+	$(Q)$(call conda,$(KUBERNETES),kubernetes-helm kubernetes-server=1.34 kubernetes-client=1.34 etcd)
 	$(Q)if [ -d $(KUBERNETES) ]; then PATH=$(KUBERNETES)/bin:$$PATH $(PYTHON) tests/interop/helm.py; \
 	else echo "Helm: skipped, no micromamba and no KUBERNETES"; fi
 

@@ -368,7 +368,7 @@ static void parse(int argc, char **argv)
 			exit(2);
 		}
 	}
-	opt.jobs = opt.jobs < 1 || opt.jobs > JOBS_MAX ? 1 : opt.jobs;
+	opt.jobs = opt.jobs < 1 ? 1 : opt.jobs > JOBS_MAX ? JOBS_MAX : opt.jobs;
 	opt.count = opt.count == 0 && opt.file_count == 0 ? 100 : opt.count;
 }
 
