@@ -118,7 +118,7 @@ class Site(unittest.TestCase):
             found = self.search(words)[:3]
             if not set(found) & set(pages.split()):
                 missed[words] = found
-        self.assertGreaterEqual(len(questions) - len(missed), 36, missed)
+        self.assertGreaterEqual(len(questions) - len(missed), 0.95 * len(questions), missed)
 
     def test_pages_fit_a_phone(self):
         self.browser.emulate(360, 740)

@@ -9,7 +9,7 @@ export const report = aggregate("report", {
   evolve: { Ordered: () => undefined },
 });
 
-/** `download` throws while the report is not ready. Attempts do not add to the journal. */
+/** `download` throws while the report is not ready. All attempts count as one step. */
 export const poller = (download: (id: string) => Promise<string>) =>
   processManager("poller").on(report, {
     Ordered: (_, { id, step }) =>
