@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """`troupe cluster recover` of a node whose shards are of unequal age: no transfer is left half done, or done twice.
 
-    recovery.py [--apart 8] [--seed N]
+    recovery.py [--apart 2] [--seed N]
 
 While transfers go on, one node does not hear another. It falls behind in the shards which that one leads, and goes on
 learning from the third how far the process manager is. Then all are killed, and it is recovered. What it lacks is lost;
@@ -69,7 +69,7 @@ def run(cluster: nodes.Cluster, seed: int, seconds: float) -> list[str]:
 
 def main() -> int:
     args = argparse.ArgumentParser(description=__doc__.split("\n")[0])
-    args.add_argument("--apart", type=float, default=8, help="seconds of transfers")
+    args.add_argument("--apart", type=float, default=2, help="seconds of transfers; after 3 the link is relayed")
     args.add_argument("--seed", type=int)
     got = args.parse_args()
     seed = rig.seed_of(got.seed)
