@@ -25,9 +25,9 @@ SEEDS = '-k -j "$(nproc)" -s $((0x1$(git rev-parse HEAD | cut -c1-10)))'
 CLUSTERSIM = 'make -j"$(nproc)" campaign-build && build/campaign/tests/clustersim/clustersim'
 # `make chaos` takes hours. In parts, an interruption loses less.
 CHAOS = {"node": "test_history.py test_rig.py kill.py powercut.py upgrade.py", "disk": "damage.py",
-         "members": "calc_cluster.py transfers.py recovery.py grow.py failover.py zones.py", "sweeps": "sweeps.py",
-         "cluster": "cluster.py", "backups": "backups.py", "workers": "workers.py", "together": "together.py",
-         "day": "clustersim"}
+         "members": "calc_cluster.py transfers.py recovery.py grow.py", "pauses": "failover.py zones.py",
+         "sweeps": "sweeps.py", "cluster": "cluster.py", "backups": "backups.py", "workers": "workers.py",
+         "together": "together.py", "day": "clustersim"}
 # The short ones come first, so that a fault shows early.
 CHECKS = {
     "lint": 'make -j"$(nproc)" lint',
