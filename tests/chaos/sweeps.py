@@ -139,12 +139,15 @@ class Weather(cluster.ClusterTest):
             self.call("effects", "drop", "--all")
             self.call("sweep")
             paths = [os.path.join(parent, name) for parent, _, names in os.walk(node.data) for name in names]
-            sizes.append((sum(os.path.getsize(path) for path in paths if os.path.isfile(path)), len(paths)))
-        for what, series in zip(("bytes", "files"), zip(*sizes)):
+            # Caches and RocksDB's manifest have limits of their own, which are large beside this store.
+            counted = [path for path in paths if not os.path.basename(path).startswith(("cache-", "MANIFEST-"))]
+            sizes.append((sum(os.path.getsize(path) for path in counted if os.path.isfile(path)), len(paths)))
+        # The thirds are 13 steps apart. Of a deleted account, the log of removals keeps about 11 bytes, twice.
+        for what, allowed, series in zip(("bytes", "files"), (13 * 300 * 2 * 15, 3), zip(*sizes)):
             middle, last = statistics.mean(series[14:27]), statistics.mean(series[27:])
             print(f"{what}: {middle:.0f} in the middle third, {last:.0f} in the last: {last / middle:.3f}", flush=True)
             with self.subTest(what):
-                self.assertLess(last, 1.1 * middle, series)
+                self.assertLess(last - middle, allowed, series)
         receiver.wait(40)
         self.assertEqual(client.query(0, Person.notes()), 40 * 4)
 
