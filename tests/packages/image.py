@@ -73,10 +73,13 @@ def build(given: dict[str, str]) -> Image:
         if name in given:
             continue
         image = Image(Tree.bare().after("echo force-unsafe-io > /etc/dpkg/dpkg.cfg.d/unsafe"))
+        exports = ""
         for instruction, rest in (line.split(" ", 1) for line in lines):
             if instruction == "RUN":
                 assert not image.user and not image.env
-                image.tree = image.tree.after(rest, image.workdir)
+                image.tree = image.tree.after(exports + rest, image.workdir)
+            elif instruction == "ARG":
+                exports += "export %s; " % rest
             elif instruction == "COPY":
                 image.tree = copy(image, sources(rest.split()[:-1], stages), rest.split()[-1])
             elif instruction == "WORKDIR":
