@@ -113,6 +113,7 @@ class Files(unittest.TestCase):
         modules, = found(r"^MODULES := (.*)", "Makefile")
         needed = {*modules.split(), *found(r" (\w+)/module\.mk", "Makefile")}
         needed |= set(" ".join(found(r"sources_in,([^)]*)", "cmd/module.mk")).split())
+        needed |= set(found(r"^DOC_PAGES +:= (.*) \$", "packaging/install.mk")[0].split())
         self.assertLessEqual(needed, set(found(r"^!(.*)", "packaging/container/Containerfile.dockerignore")))
 
     def test_the_man_page_of_the_library_names_every_header(self) -> None:
