@@ -345,6 +345,7 @@ rt_err td_inlet_source_read(struct td_inlet *inlet, struct td_inlet_source *sour
 {
 	rd_kafka_message_t *record;
 	rt_err err = RT_OK;
+	bool has_old = false;
 	inlet_source_check_goals(inlet, source);
 	if (!source->is_saved &&
 		(inlet->has_parked || rt_clock_now_ms() >= source->saved_ms + SAVE_MS)) {
@@ -356,13 +357,16 @@ rt_err td_inlet_source_read(struct td_inlet *inlet, struct td_inlet_source *sour
 		(record = td_kafka.consumer_poll(
 			 source->kafka.client, batch->count == 0 ? POLL_MS : 0)) != NULL) {
 		err = inlet_source_take(inlet, source, batch, record, info);
+		/* The marks cannot tell a new topic by timestamps that are older than they are. */
+		has_old |= record->err == RD_KAFKA_RESP_ERR_NO_ERROR &&
+			   td_kafka.message_timestamp(record, NULL) < (int64_t)source->mark_ms;
 		td_kafka.message_destroy(record);
 	}
 	/* While the records come without a pause, the probe before each save is enough. */
 	source->has_waited |= batch->count < TD_INLET_BATCH;
 	if (err == RT_OK && batch->count > 0 && source->has_waited) {
 		source->has_waited = false;
-		return td_inlet_offsets_probe(inlet, source, false, info);
+		return td_inlet_offsets_probe(inlet, source, has_old, info);
 	}
 	return err;
 }
