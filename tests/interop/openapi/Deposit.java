@@ -16,15 +16,15 @@ public class Deposit {
 
 	public static void main(String[] args) throws ApiException {
 		AccountApi bank = new AccountApi(new ApiClient().setBasePath(args[0]));
-		String id = bank.postAccounts(null, null, null).getAccountId();
+		String id = bank.postAccounts(null, null, null, null).getAccountId();
 		for (int i = 0; i < 2; i++) {
 			long balance = bank.postAccountsByIdDeposits(
-				id, new AccountDeposit().amount(AMOUNT), "deposit", null, null).getBalance().getLong();
+				id, new AccountDeposit().amount(AMOUNT), "deposit", null, null, null).getBalance().getLong();
 			check(balance == AMOUNT, balance);
 		}
 		try {
 			check(false, bank.postAccountsByIdWithdrawals(
-				id, new AccountWithdrawAtm().amount(AMOUNT + 1), null, null, null));
+				id, new AccountWithdrawAtm().amount(AMOUNT + 1), null, null, null, null));
 		} catch (ApiException refused) {
 			check(refused.getCode() == 422 && refused.getResponseBody().contains("insufficient funds"), refused);
 		}
