@@ -261,7 +261,7 @@ class Check(ClusterTest):
         lines = self.call(cluster, "cluster", "check", "--json", code=DENIED).lines
         self.assertEqual([line["shard"] for line in lines], [1])
 
-    def test_neither_is_one_whose_peer_is_dead_or_whose_group_has_not_reported(self):
+    def test_a_replica_is_not_called_equal_if_its_peer_is_dead_or_its_group_unreported(self):
         cluster = self.cluster(count=2)
         cluster.hashes = {1: self.replica([9, 4, 2])}
         cluster.members[1].update(state="dead", reachable=False)
