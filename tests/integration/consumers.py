@@ -153,6 +153,13 @@ class Calls:
         progress = self.client.query("process", name, "Offsets", {}).payload or {"offsets": []}
         return (progress["offsets"] + [0] * 64)[answer.shard] >= answer.offset
 
+    def await_stored_end(self, name, answer):
+        """The checkpoint also passes a run that has failed or is slow, so it does not show that a run has ended."""
+        ask = {"process": name, "offset": answer.offset, "wait_ms": 20000}
+        ended = self.client.query("$runs", str(answer.shard), "Result", ask)
+        self.assertEqual(ended.code, OK, ended)
+        until(self, lambda: self.saved(name, answer))
+
     def run_until(self, condition, *projectors):
         end = time.monotonic() + PATIENCE
         while not condition():
@@ -212,7 +219,7 @@ class Processes(OneNode):
         self.assertEqual((set(first), worker.poll()["deliveries"]), ({"ann/1", "bob/1"}, []))
         worker.report(first["ann/1"])
         worker.report(worker.by_name(1)["ann/2"], first["bob/1"], leave=True)
-        until(self, lambda: self.saved("ship", last))
+        self.await_stored_end("ship", last)
         self.restart()
         self.assertEqual(self.wait_state("ship", "no worker")["types"], ["account"])
         self.deposit("bob")
@@ -239,8 +246,7 @@ class Processes(OneNode):
         state = self.wait_state("ship", "stopped")
         self.assertEqual((state["stopped_at"], state["error"], state["lag_events"]), (place(failing), "no stock", 2))
         self.assertEqual(list(worker.by_name(1)), [ann + "/1"])
-        until(self, lambda: self.saved("ship", done) or
-              self.client.query("troupe.consumers", "finished-f46a9429", "Rows", {}).seq)
+        self.await_stored_end("ship", done)
         self.restart()
         worker = self.worker()
         worker.report(worker.by_name(1)[ann + "/1"])
@@ -263,7 +269,8 @@ class Processes(OneNode):
             worker.report(*worker.take(), status="FAILED", error="no stock")
             skip(failing)
             self.assertEqual(self.wait("ship", failing).code, OK)
-            worker.report(worker.by_name(1)[id + "/2"])
+            # A retry of the skipped event may already be on its way to the worker.
+            worker.report(until(self, lambda: worker.by_name(1).get(id + "/2")))
         self.tell("ship", "Skip", REFUSED, kind="process")
 
     def test_the_newest_release_gets_new_events_and_an_older_one_may_finish_a_failed_one(self):
@@ -273,7 +280,7 @@ class Processes(OneNode):
         delivery, = old.take()
         self.assertEqual(old.step(delivery, 0, "bob").code, OK)
         old.report(delivery)
-        until(self, lambda: self.saved("ship", opened))
+        self.await_stored_end("ship", opened)
         self.restart()
         new = self.worker(code="b")
         self.worker(code="a")
@@ -381,7 +388,7 @@ class Processes(OneNode):
         self.assertEqual(worker.poll()["deliveries"], [])
         self.tell("ship", "Resume")
         worker.report(*worker.take(), leave=True)
-        until(self, lambda: self.saved("ship", opened))
+        self.await_stored_end("ship", opened)
         self.tell("ship", "Remove")
         self.restart()
         self.assertEqual(self.listed("all"), [])
@@ -408,7 +415,7 @@ class Processes(OneNode):
 
         opened = self.open("ann")
         self.assertEqual(history_in_next_id(self.worker()), 0)
-        until(self, lambda: self.saved("ship", opened))
+        self.await_stored_end("ship", opened)
         self.assertEqual(self.node.terminate(), 0)
         subprocess.run([troupe(), "cluster", "recover", self.node.data, "--accept-loss"], check=True,
                        capture_output=True)
@@ -433,7 +440,7 @@ class Processes(OneNode):
             ids[name] = step_id(worker, first["eve/1"])
             worker.report(first["ann/1"])
             worker.report(first["eve/1"], status="FAILED", error="no stock", leave=True)
-            until(self, lambda: self.saved(name, done))
+            self.await_stored_end(name, done)
         self.assertEqual(len(set(ids.values())), len(odd))
         self.restart()
         self.assertEqual(sorted(runs(type="account", id="eve")), [(name, "eve") for name in sorted(odd)])
@@ -928,7 +935,7 @@ class Cluster(Calls, ClusterTest):
         Worker(self.client, "idle").report(leave=True)
         done = self.open("ann")
         worker.report(*worker.take())
-        until(self, lambda: self.saved("ship", done))
+        self.await_stored_end("ship", done)
         self.open("bob")
         worker.take()
         feeding = self.client.query(TYPE, "ship", "List", {}).node
