@@ -40,6 +40,7 @@ CHECKS = {
                f"make tools && python3 tests/interop/rolling_upgrade.py {OLD}/build/release/cmd/trouped/trouped",
     "downloads": 'make -j"$(nproc)" test-dist',
     "packages": 'make -j"$(nproc)" test-packages',
+    "first-run": "sh packaging/deps.sh packages && python3 tests/packages/first_run.py",
     "interop": "make interop",
     "openapi-clients": "make interop-clients",
     "fuzz": "make fuzz",
