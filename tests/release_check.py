@@ -71,7 +71,7 @@ def run(command: str, commit: str, log: Path) -> Result:
     began = time.monotonic()
     with log.open("w") as file:
         code = processes.supervise(["sh", "-c", command], file, None, {"MAKEFLAGS": ""})
-    text = log.read_text(errors="replace")
+    text = re.sub(r"\x1b\[[0-9;]*m", "", log.read_text(errors="replace"))  # Maven writes colours.
     skipped = SKIPPED.search(text)
     lines = [line for line in text.splitlines() if line.strip() and not line.startswith("make")]
     return {"commit": commit, "command": command, "seconds": round(time.monotonic() - began),
