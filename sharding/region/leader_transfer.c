@@ -13,6 +13,8 @@
 #define NEAR_ENTRIES        1000u
 #define READY_ENTRIES       64u
 #define SICK_WAIT_MS        100u
+/* A peer learns of a commit by the first heartbeat, and reports its effect after the second. */
+#define RECHECK_HEARTBEATS  3u
 
 static bool transfer_is_near(const struct sh_raft *raft, uint64_t node)
 {
@@ -119,8 +121,10 @@ static void transfer_try(
 	struct sh_group *group, uint64_t transfer_target, bool at_once, uint64_t now_ms)
 {
 	bool calm = at_once || now_ms >= group->transfer.quiet_until_ms;
+	const bool is_sure =
+		group->region->disk.gives_up || now_ms >= group->transfer.unsure_until_ms;
 	sh_upkeep_soon(group->region);
-	if (transfer_target != 0 && calm && transfer_may_begin(group->region)) {
+	if (transfer_target != 0 && calm && is_sure && transfer_may_begin(group->region)) {
 		transfer_begin(group, transfer_target, now_ms);
 	}
 }
@@ -142,6 +146,18 @@ void sh_transfer_hold_off(struct sh_group *group)
 {
 	/* The previous leader may still be up and preferred, so do not transfer straight back. */
 	group->transfer.quiet_until_ms = sh_region_now_ms(group->region) + HOLD_OFF_MS;
+}
+
+void sh_transfer_recheck_peers(struct sh_group *group)
+{
+	const uint64_t heartbeat_ms = sh_replica_raft(group->replica)->settings.heartbeat_ms;
+	group->transfer.unsure_until_ms =
+		sh_region_now_ms(group->region) + RECHECK_HEARTBEATS * heartbeat_ms;
+	/* A node that stops, or has a sick disk, begins its transfer again without waiting. */
+	if (group->transfer.to != 0 && !group->transfer.asked) {
+		transfer_forget(group);
+		sh_calls_wake(group);
+	}
 }
 
 /* ---- transfers in progress ---- */

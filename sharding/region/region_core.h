@@ -335,6 +335,8 @@ struct sh_transfer {
 	bool asked;        /* sh_replica_transfer has been called */
 	/* Before this time, no transfer starts merely to reach the preferred leader. */
 	uint64_t quiet_until_ms;
+	/* Before this time, a peer that has not reported itself as behind may yet do so. */
+	uint64_t unsure_until_ms;
 };
 struct sh_transfers {
 	uint32_t count; /* transfers in progress */
@@ -359,6 +361,9 @@ void sh_transfer_prefer(struct sh_group *group, const Troupe__Cluster__Placement
 	bool stays, uint64_t now_ms);
 /* Postpones leadership transfers of a group that this node has just begun to serve as leader. */
 void sh_transfer_hold_off(struct sh_group *group);
+/* Call it when the leader has committed a sweep that its successor must apply before it serves,
+ * which can take minutes. Postpones transfers until the peers can have reported that. */
+void sh_transfer_recheck_peers(struct sh_group *group);
 /* Returns true while a leadership transfer waits for the transactions that began in the group to
  * respond to their callers. Until then the group still serves the parts of transactions. */
 bool sh_transfer_awaits_callers(const struct sh_group *group);

@@ -175,6 +175,9 @@ static void serve_stage(struct sh_group *group)
 			/* The records cached for feeds may include some that the sweep removes. */
 			sh_tails_clear(region->options.tails, group->shard.index);
 		}
+		if (record.needs_sweep != 0 && serve->state == SH_SERVING) {
+			sh_transfer_recheck_peers(group);
+		}
 		ps_stage_record(region->host.stage, group->shard.index, ++serve->staged, &record);
 		ac_state_cache_note(&group->shard, serve->staged, &record);
 		if (!group->shard.leading && record.kind == PS_KIND_COMMAND) {
