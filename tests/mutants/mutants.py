@@ -27,6 +27,7 @@ import tomllib
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 OUT = os.path.join("build", "mutants")
 BUILT = os.path.join("build", "debug")  # or as --variant says
+HANGS = "hangs"
 
 
 class Rotten(Exception):
@@ -91,7 +92,7 @@ def run(command, seconds, env=None):
         done = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, timeout=seconds,
                               text=True, errors="replace", env={**os.environ, **(env or {})})
     except subprocess.TimeoutExpired:
-        return "hangs"
+        return HANGS
     if done.returncode == 0:
         return None
     return done.stdout.strip() or "exit code %d" % done.returncode
@@ -253,10 +254,12 @@ def try_mutant(mutant, all_lanes, args):
     for lane, only in [(lane, None) for lane in all_lanes] if "seeds" in mutant else tries:
         if "seeds" in mutant or lane.name == "seeds":
             seen = lane.name == "seeds" and lane.words == mutant.get("seeds", "").split()
+        elif only:
+            seen = any(only in p.text for p in lane.programs)
         elif mutant["rule"] in OWN_LANES or lane.name in OWN_LANES.values():
             seen = OWN_LANES.get(mutant["rule"]) == lane.name
         else:
-            seen = lane.sees(objects) or any(only and only in p.text for p in lane.programs)
+            seen = lane.sees(objects)
         failures = lane.kill(objects, directory, 1, mutant.get("leaning"), only, not args.all) if seen else []
         if failures:
             killers.append(lane.name)
@@ -300,6 +303,8 @@ def report(mutant, killers, failures, seconds):
     others = sorted(set(names) - {wanted})
     shown = ([wanted] if wanted in names else []) + others
     more = "" if len(shown) <= 1 else " (and %d more)" % (len(shown) - 1)
+    if any(end == HANGS for _, end in failures):
+        more += " (timed out, which a busy machine can also cause)"
     print("%-40s %-4s %-9s %5.1f  %s%s" % (
         mutant["name"], mutant["rule"], "+".join(killers) or "SURVIVES", seconds,
         shown[0] if shown else "-", more), flush=True)

@@ -12,7 +12,8 @@
 
 static struct {
 	struct sh_region sender, receiver;
-	size_t members; /* in the last state that the receiver has passed on */
+	uint32_t tables; /* that count_tables has seen */
+	size_t members;  /* in the last state that the receiver has passed on */
 	struct rt_random random;
 	struct rt_sim_world world;
 	struct rt_sim *sim;
@@ -108,6 +109,39 @@ static void an_older_table_does_not_replace_the_newest(void **state)
 	assert_int_equal(the.members, 4);
 }
 
+static rt_err count_tables(void *arg, uint64_t to, enum sh_lane lane, struct rt_bytes frame)
+{
+	(void)arg;
+	(void)lane;
+	the.tables += to == 2 && frame.data[0] == SH_FRAME_TABLE;
+	return RT_OK;
+}
+
+static void report_version(uint64_t version)
+{
+	Troupe__Cluster__NodeReport report = TROUPE__CLUSTER__NODE_REPORT__INIT;
+	uint8_t frame[64] = {SH_FRAME_REPORT};
+	report.version = version;
+	sh_region_frame(&the.sender, 2, SH_LANE_CALL,
+		rt_bytes_of(frame, 1 + troupe__cluster__node_report__pack(&report, frame + 1)));
+}
+
+static void a_node_that_reports_an_older_table_gets_the_newer_one(void **state)
+{
+	(void)state;
+	static const struct sh_wire counting = {.send = count_tables};
+	Troupe__Cluster__ClusterTable table = TROUPE__CLUSTER__CLUSTER_TABLE__INIT;
+	table.coordinator = 3;
+	table.version = 4;
+	the.sender.options = (struct sh_region_options){
+		.node = 1, .shard_count = 1, .thread_count = 1, .wire = &counting};
+	the.sender.report.table = &table;
+	report_version(4);
+	assert_int_equal(the.tables, 0);
+	report_version(3);
+	assert_int_equal(the.tables, 1);
+}
+
 #define CASE(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -116,6 +150,7 @@ int main(void)
 		CASE(a_new_member_is_passed_on_when_the_coordinator_is_silent),
 		CASE(the_members_of_an_older_table_are_ignored),
 		CASE(an_older_table_does_not_replace_the_newest),
+		CASE(a_node_that_reports_an_older_table_gets_the_newer_one),
 	};
 	return cmocka_run_group_tests_name("sharding/gossip", tests, NULL, NULL);
 }

@@ -1,4 +1,4 @@
-/* A node that has been elected knows a second clock, even if no clock frame has reached it. */
+/* A new leader checks its clock against a second one, even if no clock frame has reached it. */
 #include <string.h>
 
 #include "runtime/base/clock.h"
@@ -83,6 +83,16 @@ static void a_vote_of_an_older_release_names_no_clock(void **state)
 	assert_int_equal(the.candidate.host.clocks.count, 0);
 }
 
+static void a_node_with_peers_trusts_no_clock_at_its_start(void **state)
+{
+	(void)state;
+	sh_time_start(&the.candidate);
+	assert_true(ac_host_time(&the.candidate.host)->earliest_ms > 0);
+	the.candidate.had_peers = true;
+	sh_time_start(&the.candidate);
+	assert_int_equal(ac_host_time(&the.candidate.host)->earliest_ms, 0);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -91,6 +101,8 @@ int main(void)
 			teardown),
 		cmocka_unit_test_setup_teardown(
 			a_vote_of_an_older_release_names_no_clock, setup, teardown),
+		cmocka_unit_test_setup_teardown(
+			a_node_with_peers_trusts_no_clock_at_its_start, setup, teardown),
 	};
 	return cmocka_run_group_tests_name("sharding/vote_clock", tests, NULL, NULL);
 }
