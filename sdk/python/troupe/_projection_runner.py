@@ -137,8 +137,9 @@ class _Session(Consumer):
         claim, start = projection._definition.claim, start_fields(projection._start)
         if projection._start == "now" and plan["generation"] > 1:  # A rebuild begins where the first did.
             start = wire.number(10, plan["createdMs"])
+        source: str = plan["source"] if "source" in plan else claim["source"]
         return (wire.number(1, 1) + b"".join(wire.text(2, one) for one in claim["types"]) + wire.text(3, claim["tag"])
-                + wire.number(4, claim["version"]) + wire.text(5, plan.get("source", claim["source"])) + start
+                + wire.number(4, claim["version"]) + wire.text(5, source) + start
                 + wire.text(6, self._runner.code) + wire.text(13, plan["database"])
                 + wire.number(14, plan["generation"]) + wire.number(15, plan["rebuilding"]) + wire.text(16, position)
                 + wire.number(17, max(1, round(projection._cause_wait * 1000))) + wire.number(18, projection._parks)
