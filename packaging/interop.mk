@@ -13,8 +13,9 @@ WITH_TOOLS = PATH="$$PATH:$(TOOLS)/bin"
 interop-tools:
 	$(Q)$(call conda,$(TOOLS),kubernetes-helm docker-compose gradle openjdk=17 nodejs=22)
 
-.PHONY: interop
-interop: sdk interop-metrics interop-kafka interop-history interop-bucket interop-oidc interop-helm interop-webhooks interop-jvm
+.PHONY: interop interop-sdks
+interop: $(addprefix interop-,metrics kafka history bucket oidc helm webhooks jvm sdks)
+interop-sdks: sdk interop-tools
 	$(Q)$(MAKE) --no-print-directory V=release all
 	$(Q)[ -x $(INTEROP)/venv/bin/python ] || python3 -m venv $(INTEROP)/venv
 	$(Q)$(INTEROP)/venv/bin/pip install --quiet --disable-pip-version-check pynng==0.9.0

@@ -41,7 +41,8 @@ CHECKS = {
     "downloads": 'make -j"$(nproc)" test-dist',
     "packages": 'make -j"$(nproc)" test-packages',
     "first-run": "sh packaging/deps.sh packages && python3 tests/packages/first_run.py",
-    "interop": "make interop",
+    **{f"interop-{name}": f"make interop-{name}"
+       for name in ("metrics", "kafka", "history", "bucket", "oidc", "helm", "webhooks", "jvm", "sdks")},
     "openapi-clients": "make interop-clients",
     "fuzz": "make fuzz",
     "spin": "make spin",
