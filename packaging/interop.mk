@@ -11,7 +11,7 @@ TOOLS := $(CURDIR)/$(INTEROP)/tools
 WITH_TOOLS = PATH="$$PATH:$(TOOLS)/bin"
 .PHONY: interop-tools
 interop-tools:
-	$(Q)$(call conda,$(TOOLS),kubernetes-helm docker-compose gradle openjdk=17 nodejs=22)
+	$(Q)$(call conda,$(TOOLS),kubernetes-helm docker-compose gradle openjdk=17 nodejs=22 python=3.14)
 
 .PHONY: interop interop-sdks
 interop: $(addprefix interop-,metrics kafka history bucket oidc helm webhooks jvm sdks)
@@ -25,7 +25,7 @@ interop-sdks: sdk interop-tools
 	$(Q)python3 tests/interop/run.py "$(INTEROP)/venv/bin/python tests/interop/pynng_client.py" \
 	  $(if $(shell command -v go),"$(INTEROP)/mangos")
 	$(Q)python3 tests/interop/python.py
-	$(Q)python3 tests/interop/python_types.py
+	$(Q)$(WITH_TOOLS) python3 tests/interop/python_types.py
 	$(Q)NEWER_NODE=$(or $(NEWER_NODE),$(wildcard $(TOOLS)/bin/node),node) python3 tests/interop/typescript.py
 	$(Q)python3 tests/interop/develop.py
 	$(Q)$(MAKE) --no-print-directory typescript

@@ -44,6 +44,11 @@ class Steps(Case):
             if re.search(pattern, str(raised.exception)) or time.monotonic() > deadline:
                 return self.assertRegex(str(raised.exception), pattern)
 
+    def patch(self, patcher):
+        """Stands in for enterContext, which needs Python 3.11."""
+        self.addCleanup(patcher.stop)
+        return patcher.start()
+
     def gate(self) -> threading.Event:
         """An event for a step's thread to wait for, which is set at the latest when the test ends."""
         gate = threading.Event()
@@ -131,6 +136,7 @@ class Races(Steps):
         self.assertEqual(await self.added("timed-out"), [1])
         self.assertLessEqual(len(calls), 1)
 
+    @unittest.skipUnless(hasattr(asyncio, "TaskGroup"), "needs Python 3.11")
     async def test_a_task_group_cancels_the_sibling_of_a_refused_step(self) -> None:
         calls, began = [], asyncio.Event()
 
@@ -243,7 +249,7 @@ class Attempts(Steps):
         async def body(event, send, step) -> None:
             await send("stop", Tally.add(await step("export", lambda: (calls.append(1), gate.wait(60), 7)[2])))
 
-        self.enterContext(mock.patch.dict("os.environ", TROUPE_GRACE="100ms"))
+        self.patch(mock.patch.dict("os.environ", TROUPE_GRACE="100ms"))
         manager, source, worker = await self.serve(body)
         sent = await self.client.send("a", source.add())
         await self.until(lambda: calls)
@@ -258,7 +264,7 @@ class Attempts(Steps):
         self.assertEqual((calls, await self.added("stop")), ([1], [7]))
 
     async def test_a_corrected_name_does_not_handle_old_events_again(self) -> None:
-        source, charged = await self.new_source(), self.enterContext(mock.patch("os.getlogin"))
+        source, charged = await self.new_source(), self.patch(mock.patch("os.getlogin"))
         charged.return_value = ""
 
         async def fulfilment(event: Stored[Added], send: Send, step: Step) -> None:
