@@ -165,7 +165,8 @@ export class Sessions {
       // Later the certificate may be about to be renewed.
       else if (session.isUntrusted && !this.#welcomed) this.#shutOut(link, new Unavailable(textOf(error)));
       const problem = error instanceof TroupeError ? `${link.address.url}: ${error.message}` : textOf(error);
-      if (!signal.aborted && !this.#failed && !isReplaced() && problem !== link.logged) log.warn(`${problem}; retrying`);
+      if (!signal.aborted && !this.#failed && !isReplaced() && problem !== link.logged)
+        log.warn(`${problem}; retrying`);
       link.logged = problem;
     } finally {
       unlisten();

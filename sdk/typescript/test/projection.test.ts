@@ -120,13 +120,13 @@ test("an operator aborts a rebuild, and starts it again", async () => {
 });
 
 test("a worker reports an abandoned rebuild that the cluster has forgotten", async () => {
-  const old = journal("left").into(database);
-  await working([counter("left"), old], async () => old.reached(await add("left", 1)));
-  const stuck = journal("left", { version: 2 }, () => assert.ok(false)).into(database);
+  const old = journal("forgotten").into(database);
+  await working([counter("forgotten"), old], async () => old.reached(await add("forgotten", 1)));
+  const stuck = journal("forgotten", { version: 2 }, () => assert.ok(false)).into(database);
   await working([stuck], (logged) => logged(/stops at/));
-  await until(async () => /no (worker has the )?projection "left"/.test(await verb("remove", "left")));
-  await working([old], () => until(async () => /"rebuild":\{"generation":2,/.test(await verb("status", "left"))));
-  await verb("remove", "left");
+  await until(async () => /no (worker has the )?projection "forgotten"/.test(await verb("remove", "forgotten")));
+  await working([old], () => until(async () => /"rebuild":\{"generation":2,/.test(await verb("status", "forgotten"))));
+  await verb("remove", "forgotten");
 });
 
 test("tables of migrations are rebuilt beside the live ones, and one that is not named is not written", async () => {
