@@ -408,12 +408,14 @@ void cs_client_call(struct cs *cs, struct cs_event *event)
 
 /* ---- answers ---- */
 /* Shards move all the time: that costs a call some messages, syncs and reads, and a tick or two of
- * who moves them, but it is not left waiting. */
+ * who moves them, but it is not left waiting. The call of each other client may be ahead of it in
+ * the mailbox, and need a read to look up its command id. */
 static void check_wait(struct cs *cs, const struct cs_op *op)
 {
 	const struct cs_shape *shape = &cs->shape;
 	uint64_t most = CS_MS(50) + 8 * (uint64_t)shape->delay_max +
-			4 * (uint64_t)shape->disk.sync_max + 2 * (uint64_t)shape->disk.read_max;
+			4 * (uint64_t)shape->disk.sync_max +
+			(1 + (uint64_t)shape->clients) * shape->disk.read_max;
 	bool counts =
 		must_work(cs, op) && cs->faults && op->attempts == 1 && op->kind != CS_OP_ADMIN;
 	CS_CHECK(cs, !counts || op->returned - op->invoked <= most,
