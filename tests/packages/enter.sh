@@ -23,6 +23,9 @@ mkdir dev/pts dev/shm
 mount -t devpts -o newinstance,ptmxmode=666 devpts dev/pts
 ln -s pts/ptmx dev/ptmx
 ln -s /proc/self/fd dev/fd
+ln -s fd/0 dev/stdin
+ln -s fd/1 dev/stdout
+ln -s fd/2 dev/stderr
 while [ "$1" != -- ]; do
 	source=${1%%:*} rest=${1#*:}
 	target=.${rest%:*}
