@@ -55,7 +55,7 @@ def main() -> None:
         run("git", "clone", "--no-local", ROOT, os.path.join(folder, "clone"))
         until_ready = make_run(tree, folder)
         seconds, result = make_test(tree, folder)
-    print(f"make run: ready after {until_ready:.0f} s; make test: {seconds:.0f} s, {result}")
+    print(f"first make run: ready after {until_ready:.0f} s; make test: {seconds:.0f} s, {result}")
 
 
 if __name__ == "__main__":
