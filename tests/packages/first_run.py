@@ -9,7 +9,7 @@ import socket
 import tempfile
 import time
 
-from tree import KEPT, ROOT, Box, Tree, proxies, run
+from tree import KEPT, ROOT, Box, Tree, proxies, run, until
 
 CLONE = "/root/troupe"
 
@@ -22,13 +22,16 @@ def make(tree: Tree, folder: str, target: str) -> Box:
                env={**proxies(), "HOME": "/root"}, host=socket.gethostname())
 
 
+def is_ready(box: Box) -> bool:
+    assert box.process.poll() is None, box.said()[-4000:]
+    return re.search(r"^ready ", box.said(), re.M) is not None
+
+
 def make_run(tree: Tree, folder: str) -> float:
     began = time.monotonic()
     box = make(tree, folder, "run")
     try:
-        while not re.search(r"^ready ", box.said(), re.M):
-            assert box.process.poll() is None, box.said()[-4000:]
-            time.sleep(.2)
+        until("the node of make run", lambda: is_ready(box), seconds=3600)
         seconds = time.monotonic() - began
         sent = box.sh("build/release/cmd/troupe/troupe send account/alice Open")
         assert '"ok":true' in sent, sent

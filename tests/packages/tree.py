@@ -27,10 +27,10 @@ def run(*words: str, cwd: str = ROOT, seconds: int = 3600) -> str:
     return done.stdout
 
 
-def until(what: str, look: Callable[[], T]) -> T:
-    end = time.monotonic() + PATIENCE
+def until(what: str, look: Callable[[], T], seconds: int = PATIENCE) -> T:
+    end = time.monotonic() + seconds
     while not (found := look()):
-        assert time.monotonic() < end, "not within %d s: %s" % (PATIENCE, what)
+        assert time.monotonic() < end, "not within %d s: %s" % (seconds, what)
         time.sleep(.2)
     return found
 
