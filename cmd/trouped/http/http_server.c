@@ -107,7 +107,6 @@ static struct ac_call *http_server_admit(struct td_request *request, struct ac_c
 {
 	struct td_http_server *server = request->server;
 	if (server->net.stopping) {
-		call->out.retry_after_ms = 1000;
 		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE, "the node is shutting down");
 	} else if (call->in.kind == TROUPE__KIND__KIND_COMMAND &&
 		   !request->identity.trusted_origin) {

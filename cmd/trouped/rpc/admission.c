@@ -216,8 +216,10 @@ bool td_admission_reject_excess(const struct td_incoming *request, struct td_mes
 	uint32_t calls = atomic_load_explicit(&server->open_calls, memory_order_relaxed);
 	uint64_t bytes = atomic_load_explicit(&server->bytes, memory_order_relaxed);
 	if (atomic_load(&server->net.stopping)) {
-		td_admission_reject_calls(request, TROUPE__CODE__CODE_UNAVAILABLE,
-			TD_RETRY_LATER_MS, "the node is shutting down");
+		/* The delay is short, because clients also wait it out before they try another
+		 * node, and the others already lead this node's shards. */
+		td_admission_reject_calls(request, TROUPE__CODE__CODE_UNAVAILABLE, TD_BUSY_RETRY_MS,
+			"the node is shutting down");
 	} else if (peer->conn.slot != TD_SLOT_ADMITTED) {
 		admission_reject_overflow(request);
 	} else if (calls + message->count > options->calls_max + (is_worker ? WORKERS_CALLS : 0) ||

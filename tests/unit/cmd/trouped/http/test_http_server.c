@@ -332,6 +332,7 @@ static void answers_what_is_under_way_before_it_closes(void **state)
 	const char *refused = ask("GET /accounts/y", "", "", 0);
 	assert_non_null(strstr(refused, "HTTP/1.1 503 "));
 	assert_non_null(strstr(refused, "the node is shutting down"));
+	assert_non_null(strstr(refused, "Retry-After: 1\r\n"));
 	pthread_t thread;
 	pthread_create(&thread, NULL, let_go, NULL);
 	td_http_server_close(server);

@@ -313,7 +313,9 @@ static void answers_what_is_under_way_and_nothing_new_after_stop(void **state)
 	nng_recv_aio(waiting, waiter);
 	rpc_fixture_stop(&fixture);
 	send_calls(late, 2, TROUPE__KIND__KIND_COMMAND, (struct rt_bytes){0});
-	nng_msg_free(expect_answers(late, 2, TROUPE__CODE__CODE_UNAVAILABLE));
+	nng_msg *refused = expect_answers(late, 2, TROUPE__CODE__CODE_UNAVAILABLE);
+	assert_int_equal(first_of(refused).retry_after_ms, 20);
+	nng_msg_free(refused);
 	fake_node_free(fixture.node);
 	td_rpc_server_close(fixture.listener);
 	nng_aio_wait(waiter);
