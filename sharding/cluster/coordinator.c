@@ -316,6 +316,11 @@ void sh_coordinator_changed(struct sh_coordinator *coordinator)
 	ask_state(coordinator);
 }
 
+bool sh_coordinator_awaits(const struct sh_coordinator *coordinator, uint64_t seq)
+{
+	return coordinator->query.ticket != 0 && coordinator->version < seq;
+}
+
 static void forget_lost(struct sh_coordinator *coordinator, struct sh_pending_call *slot)
 {
 	if (slot->ticket != 0 && coordinator->now >= slot->at_ms + ASK_LOST_MS) {

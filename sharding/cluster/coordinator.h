@@ -71,6 +71,9 @@ void sh_coordinator_answer(struct sh_coordinator *coordinator, uint64_t now_ms, 
 /* Tells the coordinator that some command has changed the entity "cluster", so that it queries the
  * new state at once. */
 void sh_coordinator_changed(struct sh_coordinator *coordinator);
+/* Returns true while the coordinator queries the entity "cluster", and its state is still older
+ * than the sequence number `seq`. */
+bool sh_coordinator_awaits(const struct sh_coordinator *coordinator, uint64_t seq);
 void sh_coordinator_tick(struct sh_coordinator *coordinator, uint64_t now_ms);
 /* Returns when sh_coordinator_tick is next due, or UINT64_MAX for never. */
 uint64_t sh_coordinator_next_timeout(const struct sh_coordinator *coordinator);

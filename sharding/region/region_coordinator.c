@@ -5,6 +5,7 @@
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/container.h"
+#include "sharding/cluster/cluster.h"
 #include "sharding/region/region_core.h"
 
 #define RETRY_MS 100u
@@ -181,6 +182,10 @@ void sh_coord_answered(struct sh_region *region, const struct ac_call *call)
 {
 	if (region->coord.coordinator != NULL && call->shard == region->options.shard_count &&
 		call->out.events > 0 && call->done != ask_done) {
+		if (rt_bytes_is(call->in.type, SH_CLUSTER_TYPE) &&
+			call->out.seq > region->coord.acknowledged_seq) {
+			region->coord.acknowledged_seq = call->out.seq;
+		}
 		sh_coordinator_changed(region->coord.coordinator);
 		region_coord_arm(region);
 	}
@@ -192,6 +197,10 @@ void sh_coord_call(struct sh_region *region, struct ac_call *call)
 	uint64_t now_ms = sh_region_now_ms(region);
 	if (region->coord.coordinator == NULL) {
 		ac_call_fail(call, TROUPE__CODE__CODE_NOT_FOUND, "this node is not in a cluster");
+	} else if (sh_coordinator_awaits(
+			   region->coord.coordinator, region->coord.acknowledged_seq)) {
+		sh_calls_hold(sh_region_group(region, region->options.shard_count), call);
+		return;
 	} else if (sh_coordinator_status(region->coord.coordinator, now_ms, &text) != RT_OK) {
 		pr_buffer_clear(&text);
 		ac_call_fail_retry(call, TROUPE__CODE__CODE_UNAVAILABLE, RETRY_MS,

@@ -537,12 +537,14 @@ struct sh_coord {
 	struct sh_coordinator_port port;
 	struct rt_timer timer;
 	uint64_t count;
+	uint64_t acknowledged_seq; /* of the latest caller's command to the entity "cluster" */
 };
 RT_NODISCARD rt_err sh_coord_open(struct sh_region *region);
 void sh_coord_lead(struct sh_group *group);
 void sh_coord_follow(struct sh_group *group);
 void sh_coord_report(struct sh_region *region, uint64_t from, struct rt_bytes report);
-/* Serves a call of kind CLUSTER on the leader of the meta group. */
+/* Serves a call of kind CLUSTER on the leader of the meta group. Holds it until the status shows
+ * the commands to the entity "cluster" that this node has acknowledged. */
 void sh_coord_call(struct sh_region *region, struct ac_call *call);
 /* Tells the coordinator if a completed call has changed the meta group's entities. */
 void sh_coord_answered(struct sh_region *region, const struct ac_call *call);

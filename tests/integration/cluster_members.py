@@ -10,11 +10,13 @@ import signal
 import stat
 import sys
 import unittest
+from concurrent.futures import ThreadPoolExecutor
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 from cli import REFUSED, UNAVAILABLE, USAGE, run_troupe, run_trouped  # noqa: E402
 from cluster import PATIENCE, SHARDS, ClusterTest, Member  # noqa: E402
 from cluster_commands import wait_until  # noqa: E402
+from troupe_client import TroupeClient  # noqa: E402
 
 
 class Changes(ClusterTest):
@@ -61,6 +63,18 @@ class Changes(ClusterTest):
         first.start()
         self.add("n2")
         self.wait_even(2)
+
+    def test_the_status_shows_every_acknowledged_command(self):
+        """The coordinator reads its state again after a command, and that read waits for the next write."""
+        def operate(node):
+            with TroupeClient(node.host, node.port) as client:
+                for turn in range(40):
+                    seq = client.command("cluster", "cluster", "Configure", {"moves_max": 1 + turn}).seq
+                    self.assertGreaterEqual(client.cluster()["version"], max(seq, 1))
+
+        nodes = self.start(2)
+        with ThreadPoolExecutor(4) as pool:
+            list(pool.map(operate, nodes * 2))
 
     def test_a_drained_node_has_nothing_left_and_goes(self):
         nodes = self.start(4)
