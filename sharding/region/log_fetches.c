@@ -74,6 +74,20 @@ static void fetch_end(struct sh_fetch *fetch)
 	}
 }
 
+/* Returns how many records the peer that waits for this read has not acknowledged yet. */
+static uint64_t fetch_backlog(const struct sh_fetch *fetch)
+{
+	const struct sh_raft *raft = sh_replica_raft(fetch->group->replica);
+	for (uint32_t i = 0; sh_raft_leads(raft) && i < sh_raft_members(raft)->members.count; i++) {
+		const struct sh_raft_peer *peer = &raft->lead.peers[i];
+		if (peer->held && peer->state == SH_PEER_PIPELINE &&
+			peer->next == fetch->read.from) {
+			return peer->next - 1 - peer->match;
+		}
+	}
+	return 0;
+}
+
 static void fetches_begin(struct sh_region *region);
 
 static void fetch_done(struct ps_job *job)
@@ -92,6 +106,7 @@ static void fetch_done(struct ps_job *job)
 	}
 	sh_pace_observe(
 		pace, (rt_thread_clock_ms(region->host.thread) - fetch->begun_ms) / fetch->pieces);
+	sh_pace_observe_peer(pace, fetch_backlog(fetch));
 	region->fetches.pieces = sh_pace_pieces(pace, now_ns, region->fetches.pieces);
 	fetch_end(fetch);
 	fetches_begin(region);

@@ -6,8 +6,8 @@
  * group. While commands are being served, pieces are spaced evenly by the generic cell rate
  * algorithm. The rate is nine eighths of what the commands write, so that the peer catches up under
  * any load, plus SH_PACE_BYTES per second. That extra rate grows while pieces are read without
- * delay, which shows spare capacity. It falls quickly after a slow read, or when commands queue up.
- * An idle node has no limit.
+ * delay, which shows spare capacity. It falls quickly after a slow read, or when commands queue up,
+ * or when pieces queue up at the peer. An idle node has no limit.
  *
  * Threads: any. All shard threads of a node share one struct.
  */
@@ -29,6 +29,8 @@
  * extra rate for replicas' catch-up reads (sh_pace.spare) to about SH_PACE_LOADED. */
 #define SH_PACE_QUEUE   64u
 #define SH_PACE_LOADED  (4u * 256u)
+/* A peer with this many unacknowledged records gets them faster than it can store them. */
+#define SH_PACE_BACKLOG 512u
 /* Bytes that the rate limit counts for each record, in addition to the record's size. */
 #define SH_PACE_RECORD  512u
 /* a read for a lagging peer is at most this many times the normal size (one piece) */
@@ -67,6 +69,17 @@ static inline void sh_pace_observe(struct sh_pace *pace, uint64_t took_ms)
 		: more < SH_PACE_SPARE  ? more
 					: SH_PACE_SPARE;
 	atomic_store_explicit(&pace->spare, spare, memory_order_relaxed);
+}
+
+/* Lowers `spare` towards SH_PACE_LOADED if a peer has a backlog of this many unacknowledged records
+ * when its next piece is ready. Commands for the peer's other shards wait behind that backlog. */
+static inline void sh_pace_observe_peer(struct sh_pace *pace, uint64_t backlog)
+{
+	uint32_t spare = atomic_load_explicit(&pace->spare, memory_order_relaxed);
+	if (backlog >= SH_PACE_BACKLOG && spare > SH_PACE_LOADED) {
+		atomic_store_explicit(
+			&pace->spare, (spare + SH_PACE_LOADED) / 2u, memory_order_relaxed);
+	}
 }
 
 /* Credits the rate limit with this many records and bytes, so that more may be read. */

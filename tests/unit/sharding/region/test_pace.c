@@ -159,6 +159,22 @@ static void what_is_to_spare_is_used(void **state)
 	assert_in_range(pieces_after(&pace, 20, 100), 315, 340);
 }
 
+/* The base rate must stay, however slow a peer is: other peers share the limit. */
+static void a_peer_with_a_backlog_takes_only_the_spare_rate_away(void **state)
+{
+	(void)state;
+	struct sh_pace pace = {0};
+	sh_pace_observe_peer(&pace, SH_PACE_BACKLOG);
+	assert_in_range(pieces_after(&pace, 0, 0), 315, 340);
+	assert_in_range(pieces_after(&pace, 1000, 0), 64 * 315, 64 * 330);
+	sh_pace_observe_peer(&pace, SH_PACE_BACKLOG - 1);
+	assert_in_range(pieces_after(&pace, 0, 0), 64 * 315, 64 * 330);
+	for (uint32_t i = 0; i < 20; i++) {
+		sh_pace_observe_peer(&pace, SH_PACE_BACKLOG);
+	}
+	assert_in_range(pieces_after(&pace, 0, 0), 5 * 315, 5 * 330);
+}
+
 /* Nor is what it read then to be paid for when there are commands again. */
 static void an_idle_node_reads_without_a_limit(void **state)
 {
@@ -207,6 +223,7 @@ int main(void)
 		cmocka_unit_test(many_small_records_cost_more),
 		cmocka_unit_test(pieces_follow_each_other_evenly),
 		cmocka_unit_test(what_is_to_spare_is_used),
+		cmocka_unit_test(a_peer_with_a_backlog_takes_only_the_spare_rate_away),
 		cmocka_unit_test(an_idle_node_reads_without_a_limit),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
