@@ -202,6 +202,8 @@ def plan(rows):
 
 
 def main():
+    if sys.argv[1:]:
+        sys.exit("bench/run.py takes variables, not arguments.\n\n" + __doc__)
     end_cleanly()
     words = os.environ.get("BENCH_ONLY", "").replace(",", " ").split()
     if unknown := [word for word in words if not chosen([word])]:
