@@ -36,6 +36,8 @@ class Member(Node):
         super().__init__(data=os.path.join(directory, name), args=args, **options)
 
     def command(self):
+        if self.peer == "tcp://127.0.0.1:0":
+            self.peer = "tcp://127.0.0.1:%d" % self.reserve_port()
         joining = ["--join", self.join] if self.join else []
         workers = "1" if self.name[-1] in "135" else "2"  # The only one reads the sockets of peers itself.
         return super().command() + ["--cluster", self.peer, "--name", self.name, "--workers", workers,

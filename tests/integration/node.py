@@ -169,9 +169,12 @@ class Node:
         assert self.process is None, "already running"
         self.screen = ""
         self._ready = threading.Event()
+        known_port, self.port = self.port, self.port or self.reserve_port()
+        command = self.command()
+        self.port = known_port  # The ready line tells a new one, since `args` may override --rpc.
         began = time.monotonic()
         self.process = subprocess.Popen(
-            self.command(), stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
+            command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
             stderr=subprocess.PIPE, env=self.env, preexec_fn=self.preexec)
         self._readers = [
             threading.Thread(target=self._read_screen, args=(self.process.stdout,), daemon=True),
@@ -221,24 +224,26 @@ class Node:
     def wait(self, timeout=30.0):
         """Waits for the process to end by itself; its exit code."""
         code = self.process.wait(timeout)
-        self._reserve_ports()
+        for port in set(re.findall(r"//127\.0\.0\.1:(\d+)", self.screen)):
+            with contextlib.suppress(OSError):
+                self.reserve_port(int(port))
         for reader in self._readers:
             reader.join(timeout)
         self.process = None
         return code
 
-    def _reserve_ports(self):
-        """Keeps the kernel from giving the ports of this stopped node to another test before the node restarts.
+    def reserve_port(self, port=0):
+        """Keeps the kernel from giving a port to another test until close(), and returns it. 0 takes a free one.
 
         A socket that is bound with SO_REUSEADDR and does not listen refuses connections, and lets the node
-        bind the port again.
+        bind the port. It cannot be bound while the node listens, and a stopping node frees its ports some
+        time before it ends. So it is safest to reserve a port before the first start.
         """
-        for port in set(re.findall(r"//127\.0\.0\.1:(\d+)", self.screen)):
-            holder = socket.socket()
-            self._reserved.append(holder)
-            holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-            with contextlib.suppress(OSError):
-                holder.bind(("127.0.0.1", int(port)))
+        holder = socket.socket()
+        self._reserved.append(holder)
+        holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        holder.bind(("127.0.0.1", port))
+        return holder.getsockname()[1]
 
     def signal(self, number):
         self.process.send_signal(number)

@@ -37,6 +37,7 @@ class Member(SafeNode):
         return "%s://%s:%d" % ("tls+tcp" if self.safety else "tcp", self.host, self.port)
 
     def command(self) -> list[str]:
+        self.peer = self.peer or self.reserve_port()
         return [self.program, "--data", self.data, "--rpc", self.url, "--cluster", f"tcp://127.0.0.1:{self.peer}",
                 "--http", "none", "--name", self.name, "--workers", "2" if self.name == "n2" else "1",
                 "--election-ms", "300", "--shards", str(SHARDS), *self.safety, *self.args]
