@@ -262,11 +262,15 @@ class Storm:
 		return True
 
 	def try_clock(self):
-		"""Nodes keep the last reading of one that is silent: so in one storm it is always the same."""
+		"""Nodes keep the last reading of one that is silent: so in one storm it is always the same. They also
+		keep that of one that has left, so no other clock is set after that: two would not be a minority."""
 		if not self.alarms or any(a.name == "clock" for a in self.active):
+			return False
+		if any(not n.member or n.generation != generation for n, generation in self.cluster.last_wrong_clock):
 			return False
 		first = self.wrong_clock is None
 		self.wrong_clock = self.wrong_clock or self.rnd.choice(self.cluster.members())
+		self.cluster.last_wrong_clock = [(self.wrong_clock, self.wrong_clock.generation)]
 		self.add("clock", self.clock(self.wrong_clock, 2 if first else 0))
 		return True
 

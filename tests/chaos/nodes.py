@@ -167,6 +167,7 @@ class Cluster:
 		self.folder, self.network, self.founder = folder, network, founder
 		self.options, self.founding, self.founded = list(options), list(founding), False
 		self.weather = None  # the preloaded library with which clocks can be set
+		self.last_wrong_clock = []  # the node whose clock was set last, if any, with its generation
 		os.makedirs(folder, exist_ok=True)
 		self.nodes = [Node(self, k) for k in range(1, slots + 1)]
 
