@@ -448,7 +448,8 @@ def wait_equal(cluster, seconds, healed_at, rnd=None):
 			status = cluster.status()
 			reports = {number: cluster.hashes(node) for number, node in status.place.items()}
 			differences, last = compare(reports, status.groups)
-			if last and not differences and all("different ranges" in line for line in last):
+			is_reported = all(g["replicas"] for g in status.groups)  # not yet to a new coordinator
+			if last and is_reported and not differences and all("different ranges" in line for line in last):
 				# None lags, but something wrote between two questions. All must have that too.
 				limits = {g["shard"]: max(reports[r["node"]][g["shard"]][1] for r in g["replicas"])
 				          for g in status.groups}
