@@ -16,7 +16,7 @@ sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 from cli import REFUSED, UNAVAILABLE, USAGE, run_troupe, run_trouped  # noqa: E402
 from cluster import PATIENCE, SHARDS, ClusterTest, Member  # noqa: E402
 from cluster_commands import wait_until  # noqa: E402
-from troupe_client import TroupeClient  # noqa: E402
+from troupe_client import OK, TroupeClient  # noqa: E402
 
 
 class Changes(ClusterTest):
@@ -69,8 +69,9 @@ class Changes(ClusterTest):
         def operate(node):
             with TroupeClient(node.host, node.port) as client:
                 for turn in range(40):
-                    seq = client.command("cluster", "cluster", "Configure", {"moves_max": 1 + turn}).seq
-                    self.assertGreaterEqual(client.cluster()["version"], max(seq, 1))
+                    answer = client.command("cluster", "cluster", "Configure", {"moves_max": 1 + turn})
+                    self.assertEqual(answer.code, OK)
+                    self.assertGreaterEqual(client.cluster()["version"], answer.seq)
 
         nodes = self.start(2)
         with ThreadPoolExecutor(4) as pool:
