@@ -248,8 +248,8 @@ static void *client_linger(void *arg)
 /* If libnng 1.5.2 closes a connection while a message is arriving, it may wait forever for the rest
  * of the message: it starts the next read on an aio that rejects the read (tcptran_pipe_recv_cb and
  * ipc_pipe_recv_cb). So if a response is still expected, a detached thread closes the connection
- * once the response has arrived or is overdue. That includes calls that have timed out, because the
- * node responds at about the moment when the client gives up. */
+ * once the response has arrived or is overdue. That includes pings, and calls that have timed out,
+ * because the node responds at about the moment when the client gives up. */
 void troupe_client_close(struct troupe_client *client)
 {
 	if (client == NULL) {
@@ -270,6 +270,9 @@ void troupe_client_close(struct troupe_client *client)
 	}
 	client_answer_all(client);
 	pthread_mutex_lock(&client->lock);
+	if (pr_nodes_owe_ping(&client->nodes)) {
+		pr_client_expect_late(client, pr_now_ms());
+	}
 	bool owed = is_owed(client, true) || pr_now_ms() < client->late_until_ms;
 	pthread_mutex_unlock(&client->lock);
 	pthread_t thread;

@@ -521,6 +521,17 @@ rt_err pr_nodes_open(struct pr_nodes *nodes, const char *urls,
 	return RT_OK;
 }
 
+bool pr_nodes_owe_ping(const struct pr_nodes *nodes)
+{
+	bool owed = false;
+	for (uint32_t i = 0; i < nodes->count; i++) {
+		const struct pr_node *node = &nodes->all[i];
+		owed = owed || (node->connection == NULL && node->ping != PR_PING_IDLE &&
+				       pr_node_connected(node));
+	}
+	return owed;
+}
+
 void pr_nodes_stop(struct pr_nodes *nodes)
 {
 	if (nodes->connections != NULL) {

@@ -121,6 +121,8 @@ struct pr_node_actions {
  * failure. */
 RT_NODISCARD rt_err pr_nodes_open(struct pr_nodes *nodes, const char *urls,
 	const struct troupe_credentials *credentials, uint64_t random, struct rt_errinfo *info);
+/* Returns true if the response to a ping may still arrive on an nng socket. Needs the lock. */
+bool pr_nodes_owe_ping(const struct pr_nodes *nodes);
 /* Ends all pings and exchanges. Call this before pr_nodes_close. Afterwards `wake` is called only
  * when an nng pipe closes. */
 void pr_nodes_stop(struct pr_nodes *nodes);

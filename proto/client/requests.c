@@ -420,6 +420,13 @@ static void requests_arrived(struct pr_request *request, struct rt_bytes message
 	pr_client_unlock(client, &deferred);
 }
 
+void pr_client_expect_late(struct troupe_client *client, uint64_t due_ms)
+{
+	if (due_ms + LATE_MS > client->late_until_ms) {
+		client->late_until_ms = due_ms + LATE_MS;
+	}
+}
+
 /* Requeues the calls of a message that was not sent or will get no response. After its first
  * failure a call goes to another node at once, if there is one; otherwise it backs off. */
 static void requests_failed(struct pr_request *request, bool sent, bool broke)
@@ -430,9 +437,8 @@ static void requests_failed(struct pr_request *request, bool sent, bool broke)
 	requests_unhook(request);
 	if (broke) {
 		pr_node_broke(request->node);
-	} else if (sent && request->node->connection == NULL &&
-		   request->last_deadline_ms + LATE_MS > client->late_until_ms) {
-		client->late_until_ms = request->last_deadline_ms + LATE_MS;
+	} else if (sent && request->node->connection == NULL) {
+		pr_client_expect_late(client, request->last_deadline_ms);
 	}
 	for (uint32_t i = 0; i < request->count; i++) {
 		struct pr_pending *pending = request->calls[i];

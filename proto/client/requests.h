@@ -83,7 +83,8 @@ struct troupe_client {
 	pthread_cond_t clock_wake;
 	struct pr_token_source token;
 	bool closing, clock_stop;
-	/* Until this time nng may still receive the response to a request that was given up. */
+	/* Until this time nng may still receive the response to a request or ping that was
+	 * given up. */
 	uint64_t late_until_ms;
 	/* True while the client's timer thread (`clock`) wakes up periodically; otherwise that
 	 * thread sleeps until clock_wake is signalled. */
@@ -121,6 +122,8 @@ void pr_client_unlock(struct troupe_client *client, struct pr_deferred *deferred
 void pr_client_tick(struct troupe_client *client);
 /* Takes a call out of its queue or request, so that a late response is ignored. Needs the lock. */
 void pr_client_withdraw(struct troupe_client *client, struct pr_pending *pending);
+/* Keeps a closed client's sockets open for a response that is due at `due_ms`. Needs the lock. */
+void pr_client_expect_late(struct troupe_client *client, uint64_t due_ms);
 /* Returns true if this thread is running one of this client's callbacks. */
 bool pr_client_in_callback(const struct troupe_client *client);
 

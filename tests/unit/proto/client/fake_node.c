@@ -347,16 +347,25 @@ void submit_many(
 	}
 }
 
+/* Reads a message's request id and body, and returns their size. */
+static size_t take_next_message(int connection, uint8_t *frame)
+{
+	uint8_t head[8];
+	assert_int_equal(recv(connection, head, sizeof(head), MSG_WAITALL), sizeof(head));
+	const size_t size = (size_t)head[6] << 8 | head[7];
+	assert_int_equal(recv(connection, frame, size, MSG_WAITALL), (ssize_t)size);
+	return size;
+}
+
 /* The first message of whoever connects: its request id and body. Returns the connection. */
 static int take_one_message(int listener, uint8_t *frame, size_t *out_size)
 {
 	int connection = accept(listener, NULL, NULL);
-	uint8_t head[8 + 8];
+	uint8_t greeting[8];
 	assert_true(connection >= 0);
 	assert_int_equal(send(connection, "\0SP\0\0\x31\0\0", 8, MSG_NOSIGNAL), 8);
-	assert_int_equal(recv(connection, head, sizeof(head), MSG_WAITALL), sizeof(head));
-	*out_size = (size_t)head[14] << 8 | head[15];
-	assert_int_equal(recv(connection, frame, *out_size, MSG_WAITALL), (ssize_t)*out_size);
+	assert_int_equal(recv(connection, greeting, 8, MSG_WAITALL), 8);
+	*out_size = take_next_message(connection, frame);
 	return connection;
 }
 
@@ -378,7 +387,7 @@ unsigned take_one_message_and_die(int listener, uint8_t ids[][16])
 	return calls;
 }
 
-bool answer_in_pieces(int listener, sem_t *begun, sem_t *go_on)
+bool answer_in_pieces(int listener, bool of_ping, sem_t *begun, sem_t *go_on)
 {
 	static uint8_t frame[PR_FRAME_MAX], payload[8000];
 	size_t size;
@@ -391,6 +400,11 @@ bool answer_in_pieces(int listener, sem_t *begun, sem_t *go_on)
 	reply[7] = (uint8_t)(reply_size - 8);
 	memcpy(reply + 8, frame, 4);
 	setsockopt(connection, IPPROTO_TCP, TCP_NODELAY, &yes, sizeof(yes));
+	if (of_ping) {
+		take_next_message(connection, frame);
+		assert_int_equal(send(connection, reply, reply_size, MSG_NOSIGNAL), reply_size);
+		memcpy(reply + 8, frame, 4);
+	}
 	size_t sent = 0;
 	while (sent < reply_size && send(connection, reply + sent, 1, MSG_NOSIGNAL) == 1) {
 		sent++;

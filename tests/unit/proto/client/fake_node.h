@@ -80,8 +80,9 @@ int listen_raw(char *url, size_t size);
  * it saw and keeps their ids. */
 unsigned take_one_message_and_die(int listener, uint8_t ids[][16]);
 /* Takes one message and answers it byte by byte. When a quarter is out it posts `begun` and waits
- * for `go_on`. In the end waits for the client to leave, and says whether that took it all. */
-bool answer_in_pieces(int listener, sem_t *begun, sem_t *go_on);
+ * for `go_on`. In the end waits for the client to leave, and says whether that took it all. With
+ * `of_ping` it waits for a ping, answers the first message whole, and the ping byte by byte. */
+bool answer_in_pieces(int listener, bool of_ping, sem_t *begun, sem_t *go_on);
 /* A URL where nobody listens. */
 void url_of_nobody(char *url, size_t size);
 

@@ -399,21 +399,28 @@ static void close_while_answers_arrive(void **state)
 struct pieces {
 	int listener;
 	sem_t begun, go_on;
-	bool whole;
+	bool of_ping, whole;
 };
 
 static void *answer_slowly(void *arg)
 {
 	struct pieces *pieces = arg;
-	pieces->whole = answer_in_pieces(pieces->listener, &pieces->begun, &pieces->go_on);
+	pieces->whole =
+		answer_in_pieces(pieces->listener, pieces->of_ping, &pieces->begun, &pieces->go_on);
 	return NULL;
 }
 
-/* Closes the client when a quarter of a response has arrived, and the call has ended with `code`. */
-static void close_within_a_response(const struct troupe_call *call, int code)
+/* Closes the client when a quarter of a response has arrived: the call's, or that of the ping which
+ * follows the call. Returns the code with which the call has ended. */
+static int close_within_a_response(const struct troupe_call *call, bool of_ping)
 {
-	char url[64];
-	struct pieces pieces = {.listener = listen_raw(url, sizeof(url))};
+	char url[128];
+	struct pieces pieces = {.listener = listen_raw(url, 64), .of_ping = of_ping};
+	if (of_ping) { /* Only a client with several nodes pings. */
+		char *end = url + strlen(url);
+		*end = ',';
+		url_of_nobody(end + 1, 63);
+	}
 	struct tally tally;
 	struct one one = {.tally = &tally};
 	pthread_t thread;
@@ -424,14 +431,19 @@ static void close_within_a_response(const struct troupe_call *call, int code)
 	struct troupe_client *client = client_open(url);
 	assert_int_equal(troupe_client_submit(client, call, count_answer, &one), TROUPE_OK);
 	assert_int_equal(sem_wait(&pieces.begun), 0);
-	tally_wait(&tally, code == TROUPE_E_CLOSED ? 0 : 1);
+	tally_wait(&tally, call->timeout_ms != 0);
 	troupe_client_close(client);
-	assert_int_equal(tally.codes[code], 1);
+	assert_int_equal(tally.done, 1);
 	sem_post(&pieces.go_on);
 	pthread_join(thread, NULL);
 	assert_true(pieces.whole);
 	sem_destroy(&pieces.begun);
 	sem_destroy(&pieces.go_on);
+	int code = 0;
+	while (tally.codes[code] == 0) {
+		code++;
+	}
+	return code;
 }
 
 /* libnng 1.5.2 may wait for ever for the rest of what arrives when it closes. */
@@ -440,7 +452,7 @@ static void close_breaks_no_answer_off(void **state)
 	(void)state;
 	const struct troupe_call feed = {.kind = TROUPE_FEED, .expected = -1};
 	for (int round = 0; round < 10; round++) {
-		close_within_a_response(&feed, TROUPE_E_CLOSED);
+		assert_int_equal(close_within_a_response(&feed, false), TROUPE_E_CLOSED);
 	}
 }
 
@@ -449,7 +461,15 @@ static void close_lets_the_response_to_an_expired_call_arrive(void **state)
 	(void)state;
 	struct troupe_call call = command("x", 1);
 	call.timeout_ms = 2000;
-	close_within_a_response(&call, TROUPE_TIMEOUT);
+	assert_int_equal(close_within_a_response(&call, false), TROUPE_TIMEOUT);
+}
+
+static void close_lets_the_response_to_a_ping_arrive(void **state)
+{
+	(void)state;
+	const struct troupe_call call = command("x", 1);
+	const int code = close_within_a_response(&call, true);
+	assert_true(code == TROUPE_OK || code == TROUPE_E_CLOSED);
 }
 
 static void a_full_queue_refuses_at_once(void **state)
@@ -712,6 +732,7 @@ int main(void)
 		cmocka_unit_test(close_while_answers_arrive),
 		cmocka_unit_test(close_breaks_no_answer_off),
 		cmocka_unit_test(close_lets_the_response_to_an_expired_call_arrive),
+		cmocka_unit_test(close_lets_the_response_to_a_ping_arrive),
 		cmocka_unit_test(a_full_queue_refuses_at_once),
 		cmocka_unit_test(waiting_feeds_hold_up_nobody),
 		cmocka_unit_test(callbacks_submit_and_still_fill_messages),
