@@ -490,6 +490,7 @@ void cs_damage_check_change(struct cs_node *leader, uint32_t group, const struct
 /* ---- losses.c ---- */
 void cs_losses_shape(struct cs *cs);
 bool cs_losses_forbid_drain(const struct cs *cs);
+bool cs_losses_are_fatal(const struct cs *cs);
 void cs_losses_before_start(struct cs_node *node);
 void cs_losses_after_turn(struct cs_node *node);
 

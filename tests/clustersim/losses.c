@@ -42,6 +42,27 @@ static bool others_are_a_majority(const struct cs_node *node)
 	return are;
 }
 
+/* Returns true if a drain has left a group with two voters, and one of them has lost its data. While
+ * other nodes count as dead, that can happen after the loss. Only a recovery helps then. */
+bool cs_losses_are_fatal(const struct cs *cs)
+{
+	bool are = false;
+	for (uint32_t id = 1; cs->has_losses && id <= CS_NODES; id++) {
+		for (uint32_t group = 0; cs->nodes[id].up && group < cs_groups(cs); group++) {
+			const struct sh_members *members =
+				&sh_raft_members(sh_replica_raft(cs->nodes[id].replicas[group]))
+					 ->members;
+			for (int i = 0; sh_members_voter_count(members) == 2 && i < members->count;
+				i++) {
+				are = are || (sh_members_votes(members, members->node[i]) &&
+						     (cs->nodes[members->node[i]].amnesia >> group &
+							     1) != 0);
+			}
+		}
+	}
+	return are;
+}
+
 static void give_amnesia(struct cs_node *node)
 {
 	const struct ps_store_options options = {.dir = node->name,

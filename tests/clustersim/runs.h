@@ -182,6 +182,8 @@ struct cs_worker {
 	struct cs_session *sessions;
 	struct cs_attempt *attempts;
 	uint32_t opening; /* a bit for each shard */
+	/* When the first Open since the shard's last session was sent, or 0. A later Open may get
+	 * the session that this one has created. */
 	uint64_t open_sent_at[CS_SHARDS];
 	uint64_t ended[CS_ENDED_SESSIONS];
 	uint32_t ended_count;

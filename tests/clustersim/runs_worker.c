@@ -388,7 +388,15 @@ static void worker_opened(struct cs_worker *worker, uint32_t shard, const struct
 			.serial = ++cs->runs->serial,
 			.shards = session_bits(opened->shards, opened->n_shards),
 			.node = answer->node,
-			.opened_at = worker->open_sent_at[shard]};
+			.opened_at = cs->now};
+		for (uint32_t i = 0; i < cs->shape.shards; i++) {
+			const uint64_t sent_at = worker->open_sent_at[i];
+			if ((session->shards >> i & 1) != 0 && sent_at != 0) {
+				session->opened_at =
+					sent_at < session->opened_at ? sent_at : session->opened_at;
+				worker->open_sent_at[i] = 0;
+			}
+		}
 		worker->sessions = session;
 		CS_TRACE(cs, "w%u has session %u at n%" PRIu64 " for shards %x", worker->index,
 			session->serial, session->node, session->shards);
@@ -469,7 +477,9 @@ static void worker_open(struct cs_worker *worker, uint32_t shard)
 		worker->ended_count < CS_ENDED_SESSIONS ? worker->ended_count : CS_ENDED_SESSIONS;
 	open.leaving = worker->is_leaving;
 	worker->opening |= 1u << shard;
-	worker->open_sent_at[shard] = worker->cs->now;
+	if (worker->open_sent_at[shard] == 0) {
+		worker->open_sent_at[shard] = worker->cs->now;
+	}
 	worker_call(worker, shard,
 		(struct cs_service_call){.name = "Open", .message = &open.base, .what = shard});
 }

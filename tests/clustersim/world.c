@@ -233,6 +233,10 @@ static bool poll(struct cs *cs)
 	}
 	if (why != NULL &&
 		cs->now > heal_at(cs) + QUIET_AFTER + (cs->has_runs ? RUNS_BOUND : BOUND)) {
+		if (cs_losses_are_fatal(cs)) {
+			CS_TRACE(cs, "a group has lost one of its two voters");
+			return true;
+		}
 		cs_fail(cs, "no agreement %d s after the last fault: %s",
 			(int)((cs->now - heal_at(cs)) / CS_S(1)), why);
 	}
@@ -447,7 +451,8 @@ static void begin(struct cs *cs)
 	cs->admin.wanted = cs->shape.nodes - 1;
 }
 
-static void end(struct cs *cs)
+/* These checks need a cluster whose nodes agree. */
+static void check_at_end(struct cs *cs)
 {
 	cs_check_done(cs);
 	cs_reader_check(cs);
@@ -469,6 +474,13 @@ static void end(struct cs *cs)
 	}
 	if (cs->day.minutes > 0) {
 		cs_day_check(cs);
+	}
+}
+
+static void end(struct cs *cs)
+{
+	if (!cs_losses_are_fatal(cs)) {
+		check_at_end(cs);
 	}
 	cs->stats->seeds++;
 	cs->stats->virtual_ms += cs->now / CS_MS(1);
