@@ -187,7 +187,7 @@ class Storm:
 	def try_rolling(self):
 		if self.held() or not self.free():
 			return False
-		self.add("rolling restart", self.rolling(), self.free())
+		self.add("rolling restart", self.rolling(self.free()), self.free())
 		return True
 
 	def try_all(self):
@@ -419,8 +419,8 @@ class Storm:
 		yield self.rnd.random() ** 2
 		yield from self.start(n)
 
-	def rolling(self):
-		for n in list(self.cluster.members()):
+	def rolling(self, nodes):
+		for n in nodes:
 			yield from self.restart(n, "rolling restart")
 			yield .3 + self.rnd.random()
 

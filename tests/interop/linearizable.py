@@ -101,7 +101,9 @@ class Faults(Case):
 
     def is_healed(self):
         self.assertTrue(all(node.running() for node in self.nodes))
-        return (run_troupe("cluster", "check", url=self.url).code == DONE and not self.alerts() and
+        # A refill's alert is raised with a delay, and a node is not refilled again while it has this directory.
+        return (not any(Path(node.data, "db.damaged").exists() for node in self.nodes) and
+                run_troupe("cluster", "check", url=self.url).code == DONE and not self.alerts() and
                 run_troupe("cluster", "can-stop", url=self.url).code == DONE)
 
     def make_history(self, seconds, seed):
