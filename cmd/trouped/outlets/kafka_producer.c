@@ -19,6 +19,9 @@
 /* Total timeout of a librdkafka call that can be resumed, and so waits in slices of SLICE_MS. */
 #define WAIT_MS        15000u
 #define CALL_MS        5000 /* the timeout of the other librdkafka calls */
+/* How long a commit is resumed. That outlasts a broker's restart, but must end, because only a new
+ * client uses new credentials. */
+#define COMMIT_MS      300000u
 #define ABORT_MS       1000
 #define TRANSACTION_MS 500u /* how long a transaction collects deliveries during catch-up */
 #define CAREFUL_MS     30000u
@@ -269,9 +272,11 @@ static rt_err producer_find_topic(struct td_kafka_producer *producer, const char
 	return RT_OK;
 }
 
-/* After a broker crash, a consumer group may keep a pending offset from a finished transaction, and
- * then never returns a stable offset. Aborting a transaction that includes the group discards the
- * pending offset. */
+/* After a crash, Kafka 4.4 may complete a transaction without writing its markers. The consumer
+ * group then keeps a pending offset, and never returns a stable one. Aborting a transaction that
+ * includes the group discards the pending offset, so that only the cluster's position can cover
+ * those records. Committing the offset instead would lose them if the transaction had been aborted.
+ * */
 static void producer_discard_pending_offsets(
 	struct td_kafka_producer *producer, const struct td_sink_job *job)
 {
@@ -384,8 +389,15 @@ static rt_err producer_commit(struct td_kafka_producer *producer, struct rt_erri
 		code = td_kafka.flush(producer->client, SLICE_MS);
 	} while (code == RD_KAFKA_RESP_ERR__TIMED_OUT && producer_may_wait(producer, since_ms));
 	RT_TRY(producer_check_code(producer, "deliver the records", code, info));
-	RT_TRY(producer_check(producer, "commit the transaction",
-		td_kafka.commit_transaction(producer->client, CALL_MS), info));
+	/* Waits for the outcome, because a new producer cannot always learn it from the position
+	 * (see producer_discard_pending_offsets). */
+	rd_kafka_error_t *error;
+	while ((error = td_kafka.commit_transaction(producer->client, CALL_MS)) != NULL &&
+		td_kafka.error_is_retriable(error) && !producer->cancelled &&
+		rt_clock_now_ms() - since_ms < COMMIT_MS) {
+		td_kafka.error_destroy(error);
+	}
+	RT_TRY(producer_check(producer, "commit the transaction", error, info));
 	producer->began_ms = 0;
 	td_kafka_clear_error(&producer->access);
 	return RT_OK;

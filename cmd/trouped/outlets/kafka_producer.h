@@ -5,8 +5,8 @@
  * as the metadata of a consumer group's offset, which Kafka commits or aborts with the records. A
  * new producer fences all earlier producers before it reads that position, so they cannot move it.
  *
- * Failure:  after any error the producer is destroyed. The next producer learns from the position
- *           whether the transaction was committed, so no error needs to be classified.
+ * Failure:  a commit that times out is resumed. After any other error the producer is destroyed,
+ *           and the next one learns from the position whether the transaction was committed.
  * Threads:  one thread, which may block for seconds. Any thread may set `cancelled`.
  */
 #ifndef CMD_TROUPED_OUTLETS_KAFKA_PRODUCER_H
