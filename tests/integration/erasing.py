@@ -425,6 +425,7 @@ class OnOneNode(unittest.TestCase):
         first.enter_context(self.worker(customers.parcels(path())))
         self.place("a", "42")
         self.place("b", "43")
+        until(self, lambda: run_troupe("projection", "status", "parcels", url=self.node.url).code == DONE)
         until(self, lambda: status()["applied"] == 2)
         with self.worker(second):
             until(self, written.is_set)
