@@ -218,8 +218,9 @@ rt_err sh_install_chunk(struct sh_replica *replica, const struct sh_message *mes
 		return RT_OK;
 	}
 	/* The receiver wipes its log and begins anew if this is the first chunk, or if the source's
-	 * log was trimmed and begins after the records received so far. */
-	bool from_start = in->next == 0 || (head->index > in->next && head->index == head->hint);
+	 * log was trimmed and begins after the records received so far. `hint` is where that log
+	 * begins, which is beyond the chunk's start if it was trimmed again during the read. */
+	bool from_start = in->next == 0 || (head->index > in->next && head->index <= head->hint);
 	if (head->index == 0 || head->index > UINT64_MAX / 2 ||
 		(!from_start && head->index != in->next)) {
 		return RT_E_PROTO;
