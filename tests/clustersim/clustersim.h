@@ -400,6 +400,7 @@ struct cs {
 	uint64_t now;
 	uint64_t lasts; /* a day or a night, beyond the seconds of any world */
 	bool night, swept, transacts, has_runs, is_doomed, has_losses;
+	bool needs_recovery; /* The run has ended without agreement: see cs_losses_are_fatal. */
 	struct rt_random random;
 	struct cs_shape shape;
 	struct cs_day day;

@@ -235,6 +235,7 @@ static bool poll(struct cs *cs)
 		cs->now > heal_at(cs) + QUIET_AFTER + (cs->has_runs ? RUNS_BOUND : BOUND)) {
 		if (cs_losses_are_fatal(cs)) {
 			CS_TRACE(cs, "a group has lost one of its two voters");
+			cs->needs_recovery = true;
 			return true;
 		}
 		cs_fail(cs, "no agreement %d s after the last fault: %s",
@@ -479,7 +480,7 @@ static void check_at_end(struct cs *cs)
 
 static void end(struct cs *cs)
 {
-	if (!cs_losses_are_fatal(cs)) {
+	if (!cs->needs_recovery) {
 		check_at_end(cs);
 	}
 	cs->stats->seeds++;
