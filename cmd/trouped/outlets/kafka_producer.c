@@ -275,8 +275,7 @@ static rt_err producer_find_topic(struct td_kafka_producer *producer, const char
 /* After a crash, Kafka 4.4 may complete a transaction without writing its markers. The consumer
  * group then keeps a pending offset, and never returns a stable one. Aborting a transaction that
  * includes the group discards the pending offset, so that only the cluster's position can cover
- * those records. Committing the offset instead would lose them if the transaction had been aborted.
- * */
+ * those records. Committing the offset instead would lose those of an aborted transaction. */
 static void producer_discard_pending_offsets(
 	struct td_kafka_producer *producer, const struct td_sink_job *job)
 {
