@@ -273,8 +273,8 @@ struct ac_consumer {
 		 * `written_offset`, which may not be committed yet. */
 		char *saved, *written;
 		uint64_t written_offset;
-		bool compacted; /* as in the last Result */
-		bool connected; /* the last delivery has succeeded */
+		bool compacted, unreplicated; /* as in the last Result */
+		bool connected;               /* the last delivery has succeeded */
 		/* the outlet's settings, unpacked from the consumer's registry entry; or NULL */
 		Troupe__Consumers__Outlet *outlet;
 	} subscription;

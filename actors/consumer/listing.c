@@ -246,6 +246,7 @@ static Troupe__Consumers__Consumer *listing_entry_of(
 		out->n_events = outlet->n_events;
 		out->events = outlet->events;
 		out->compacted = consumer->subscription.compacted;
+		out->unreplicated = consumer->subscription.unreplicated;
 		out->outlet = ac_outlet_is_shaped(outlet) ? consumer->subscription.outlet : NULL;
 		out->cloudevents = outlet->cloudevents;
 		out->connected = consumer->subscription.connected && consumer->session_count > 0;

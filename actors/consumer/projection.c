@@ -544,6 +544,7 @@ static void projection_committed(
 	session->uncommitted += session->flight_count;
 	consumer->parked = result->parked;
 	consumer->subscription.compacted = result->compacted;
+	consumer->subscription.unreplicated = result->unreplicated;
 	consumer->projection.starting = false;
 	for (uint32_t i = 0; i < ac_consumer_shard_count(consumer); i++) {
 		const struct ac_consumer_shard *shard = &consumer->shards[i];

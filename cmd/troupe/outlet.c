@@ -23,6 +23,7 @@
 #include "runtime/base/text.h"
 
 #define COMPACTED  "its topic is compacted, so Kafka keeps only the last event of each key"
+#define ONE_COPY   "its topic has one replica, so a broker's crash can lose or repeat events"
 #define READ_MS    300u /* by then a new outlet knows whether events are waiting */
 #define LOOK_MS    50u
 /* how long to wait for a node to take a new outlet; nodes look for new outlets every second */
@@ -94,6 +95,7 @@ static void outlet_add_row(
 	tr_outlet_add_detail(
 		out, is_well ? "last error" : "error", details || !is_well ? outlet->error : "");
 	tr_outlet_add_detail(out, "warning", details && outlet->compacted ? COMPACTED : "");
+	tr_outlet_add_detail(out, "warning", details && outlet->unreplicated ? ONE_COPY : "");
 	if (details && outlet->outlet != NULL) {
 		tr_outlet_add_detail(out, "mapper", outlet->outlet->mapper);
 		tr_outlet_add_detail(out, "batch", outlet->outlet->single ? "single events" : "");
@@ -259,6 +261,9 @@ static bool outlet_await_connection(
 		Troupe__Consumers__Listing *next = NULL;
 		if (outlet->compacted) {
 			tr_terminal_error("warning: " COMPACTED);
+		}
+		if (outlet->unreplicated) {
+			tr_terminal_error("warning: " ONE_COPY);
 		}
 		if (outlet_is_tried(outlet, connected_ms) || strcmp(outlet->state, "paused") == 0) {
 			return true;

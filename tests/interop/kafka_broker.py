@@ -9,6 +9,7 @@
 Maven fetches the jars of kafka/pom.xml into build/interop/kafka at the first start.
 """
 import filecmp
+import functools
 import json
 import os
 import shutil
@@ -22,7 +23,6 @@ from typing import Any
 
 SOURCE = Path(__file__).resolve().parent / "kafka"
 INSTALLED = SOURCE.parents[2] / "build/interop/kafka"
-CLASSPATH = f"{INSTALLED}/classes:{INSTALLED}/jars/*"
 QUICK_START = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]
 PASSWORD = "pw-5f1c07be93"
 USERS = ["admin", "limited"]  # "admin" may do everything, "limited" only what Broker.ask("allow") grants.
@@ -31,24 +31,30 @@ LISTENERS = {"PLAIN": "PLAINTEXT", "TLS": "SSL", "MUTUAL": "SSL", "SASL": "SASL_
              "DETOUR": "PLAINTEXT", "CONTROLLER": "PLAINTEXT"}
 
 
-def install() -> None:
+def classpath(version: str) -> str:
+    return f"{INSTALLED / version}/classes:{INSTALLED / version}/jars/*"
+
+
+def install(version: str) -> None:
     """Fetches the jars and compiles the client, unless that has succeeded with these sources before."""
-    INSTALLED.mkdir(parents=True, exist_ok=True)
+    folder = INSTALLED / version
+    folder.mkdir(parents=True, exist_ok=True)
+    properties = [f"-Dkafka.version={version}"] if version else []
     for source, product, command in [
             ("pom.xml", "jars", ["mvn", "-B", "-q", "-f", f"{SOURCE}/pom.xml", "dependency:copy-dependencies",
-                                 f"-DoutputDirectory={INSTALLED}/jars"]),
-            ("Client.java", "classes", ["javac", "-proc:none", "-cp", CLASSPATH, "-d", f"{INSTALLED}/classes",
-                                        f"{SOURCE}/Client.java"])]:
-        done = INSTALLED / (source + ".done")
+                                 f"-DoutputDirectory={folder}/jars", *properties]),
+            ("Client.java", "classes", ["javac", "-proc:none", "-cp", classpath(version), "-d",
+                                        f"{folder}/classes", f"{SOURCE}/Client.java"])]:
+        done = folder / (source + ".done")
         if not done.exists() or not filecmp.cmp(SOURCE / source, done):
-            shutil.rmtree(INSTALLED / product, ignore_errors=True)
+            shutil.rmtree(folder / product, ignore_errors=True)
             subprocess.run(command, check=True, timeout=900)
             shutil.copy(SOURCE / source, done)
 
 
-def java(main: str, *arguments: str, heap: str = "512m", quick: bool = True) -> list[str]:
+def java(main: str, *arguments: str, heap: str = "512m", quick: bool = True, version: str = "") -> list[str]:
     """Returns the command that runs a class. `quick` trades peak speed for a shorter start."""
-    return ["java", f"-Xmx{heap}", *(QUICK_START if quick else ["-XX:+UseParallelGC"]), "-cp", CLASSPATH,
+    return ["java", f"-Xmx{heap}", *(QUICK_START if quick else ["-XX:+UseParallelGC"]), "-cp", classpath(version),
             "-Djava.net.preferIPv4Stack=true", "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", main, *arguments]
 
 
@@ -64,12 +70,12 @@ def certificate(directory: Path, name: str, alternative_name: str = "IP:127.0.0.
 class Broker:
     """One KRaft node that is both broker and controller. `settings` are added to its configuration.
 
-    With `controller` it is only a broker, in the cluster of that node."""
+    With `controller` it is only a broker, in the cluster of that node. `version` replaces that of pom.xml."""
 
     def __init__(self, settings: dict[str, object] | None = None, quick: bool = True, parent: str | None = None,
-                 controller: "Broker | None" = None):
-        install()
-        self.quick = quick
+                 controller: "Broker | None" = None, version: str = ""):
+        install(version)
+        self.java = functools.partial(java, quick=quick, version=version)
         self.directory = Path(tempfile.mkdtemp(prefix="troupe-test-", dir=parent))
         self.process: subprocess.Popen[bytes] | None = None
         self.client: subprocess.Popen[str] | None = None
@@ -89,10 +95,10 @@ class Broker:
                             "controller.quorum.voters": "1@" + controller.address("CONTROLLER"), **(settings or {})}
             self.config.write_text("".join(f"{k}={v}\n" for k, v in {**self._settings(), **(settings or {})}.items()))
             scram = [f"--add-scram=SCRAM-SHA-512=[name={user},password={PASSWORD}]" for user in USERS]
-            subprocess.run(java("kafka.tools.StorageTool", "format", "-t", "dHJvdXBlLWludGVyb3AtMQ", "-c",
-                                str(self.config), *scram), check=True, stdout=subprocess.DEVNULL, timeout=120)
+            subprocess.run(self.java("kafka.tools.StorageTool", "format", "-t", "dHJvdXBlLWludGVyb3AtMQ", "-c",
+                                     str(self.config), *scram), check=True, stdout=subprocess.DEVNULL, timeout=120)
             with open(self.directory / "client.log", "ab") as log:
-                self.client = subprocess.Popen(java("Client", self.address(), quick=quick), stdin=subprocess.PIPE,
+                self.client = subprocess.Popen(self.java("Client", self.address()), stdin=subprocess.PIPE,
                                                stdout=subprocess.PIPE, stderr=log, text=True)
             self.start()
         except BaseException:
@@ -142,7 +148,7 @@ class Broker:
     def start(self) -> None:
         """Starts the broker, and waits until it serves."""
         with open(self.directory / "broker.log", "ab") as log:
-            self.process = subprocess.Popen(java("kafka.Kafka", str(self.config), heap="1g", quick=self.quick),
+            self.process = subprocess.Popen(self.java("kafka.Kafka", str(self.config), heap="1g"),
                                             stdin=subprocess.DEVNULL, stdout=log, stderr=log, cwd=self.directory)
         deadline = time.monotonic() + 180
         while not self._listens():
@@ -183,8 +189,10 @@ class Broker:
             raise RuntimeError(response["error"])
         return response["result"]
 
-    def create(self, topic: str, partitions: int = 3, config: dict[str, object] | None = None) -> None:
-        self.ask("create", topic=topic, partitions=partitions, config=config or {})
+    def create(self, topic: str, partitions: int = 3, config: dict[str, object] | None = None,
+               brokers: list[int] | None = None) -> None:
+        """`brokers` are the ids of those that hold each partition, with the leader first."""
+        self.ask("create", topic=topic, partitions=partitions, config=config or {}, brokers=brokers or [1])
 
     def read(self, topic: str, committed: bool = True, cloudevents: bool = False) -> Iterator[dict[str, Any]]:
         """Yields the records that the topic has now, each partition in its order."""

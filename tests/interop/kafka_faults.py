@@ -244,35 +244,88 @@ class Outage(unittest.TestCase):
 
 
 class ManyOutlets(unittest.TestCase):
-    def test_all_continue_after_a_crash_of_the_broker(self):
-        """A crash leaves about one outlet in thirty with a group whose offset cannot be read."""
-        broker = self.enterContext(Broker())
-        node = self.enterContext(Node(args=["--effects-allow", broker.address(), "--shards", "4"]))
+    """With 32 outlets, a broker's crash nearly always interrupts a commit."""
+
+    def check(self, brokers, victims, with_node):
+        """Crashes each victim under load. Returns what `outlet add` and `outlet status` say of one outlet."""
+        addresses = ",".join(broker.address() for broker in brokers)
+        node = self.enterContext(Node(args=["--effects-allow", addresses, "--shards", "4"]))
         names = [f"out{number}" for number in range(32)]
+        ids = list(range(1, len(brokers) + 1))
         adding = []
-        for name in names:
-            broker.create(name, 1)
-            adding.append(subprocess.Popen([troupe(), "outlet", "add", name, "--url", node.url, "--to",
-                                            f"kafka://{broker.address()}/{name}"], stdout=subprocess.DEVNULL))
-        self.assertEqual({process.wait() for process in adding}, {0})
+        for number, name in enumerate(names):
+            brokers[0].create(name, 1, brokers=ids[number % len(ids):] + ids[:number % len(ids)])
+            adding.append(subprocess.Popen(
+                [troupe(), "outlet", "add", name, "--url", node.url, "--timeout", "120", "--to",
+                 f"kafka://{addresses}/{name}"], stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True))
+        said = [process.communicate()[1] for process in adding]
 
         def done():
-            return [json.loads(run_troupe("outlet", "status", name, "--json", url=node.url).out)["done"]
+            return [json.loads(run_troupe("outlet", "status", name, "--json", url=node.url).out).get("done", 0)
                     for name in names]
 
-        running = load(self, node.url, 50, 3600)
-        for _ in range(2):
+        for victim in victims:
+            running = load(self, node.url, 50, 3600)
             before = max(done())
             until(self, lambda: min(done()) > before + 50, 120)
-            broker.kill9()
-            broker.start()
-        running.send_signal(signal.SIGINT)
-        result(running)
+            victim.kill9()
+            if with_node:
+                node.kill9()
+                node.start()
+            victim.start()
+            running.kill()
         result(load(self, node.url, 50, 0.1))
-        expected = digests(feed(troupe(), node.url))
         for name in names:
-            records = until(self, lambda: len(found := list(broker.read(name))) >= len(expected) and found, 120)
-            self.assertEqual(defects(expected, records), {})
+            def defects_so_far():
+                return defects(digests(feed(troupe(), node.url)), brokers[0].read(name))
+            until(self, lambda: "lost" not in defects_so_far(), 120)
+            self.assertEqual(defects_so_far(), {}, name)
+        return said[-1], run_troupe("outlet", "status", names[-1], url=node.url).out
+
+    def test_the_only_broker_crashes(self):
+        """That leaves about one outlet in thirty with a group whose offset cannot be read."""
+        broker = self.enterContext(Broker())
+        for text in self.check([broker], [broker] * 2, with_node=False):
+            self.assertIn("its topic has one replica", text)
+
+    def test_the_node_crashes_with_the_only_broker(self):
+        """This would fail with Kafka 4.3 or 4.4, which write no markers to a partition without a leader."""
+        broker = self.enterContext(Broker(version="4.2.2"))
+        self.check([broker], [broker] * 3, with_node=True)
+
+    def test_the_node_crashes_with_one_of_three_brokers(self):
+        settings = {"min.insync.replicas": 2, "transaction.state.log.min.isr": 2}
+        for topic in "offsets.topic", "transaction.state.log":
+            settings |= {f"{topic}.replication.factor": 3, f"{topic}.num.partitions": 3}
+        brokers = [self.enterContext(Broker(settings))]
+        brokers += [self.enterContext(Broker({**settings, "node.id": id}, controller=brokers[0])) for id in (2, 3)]
+        for text in self.check(brokers, brokers[1:], with_node=True):
+            self.assertNotIn("warning", text)
+
+
+class Markers(unittest.TestCase):
+    """Shows the fault of Kafka that the manual names, with Apache's own producer."""
+
+    def read_after_an_abort_without_a_leader(self, version, state):
+        with Broker(version=version) as first:
+            first.ask("fence", id="java")  # This puts the log of transactions on the first broker.
+            with Broker({"node.id": 2}, controller=first, version=version) as second:
+                first.create(TOPIC, 1, brokers=[2])
+                first.ask("begin", topic=TOPIC, id="aborted")
+                second.kill9()
+                until(self, lambda: not first.ask("leaders", topic=TOPIC))
+                first.ask("abort")
+                until(self, lambda: first.ask("transactions") == {"java": state})
+                second.start()
+                first.ask("begin", topic=TOPIC, id="committed")
+                first.ask("commit")
+                return until(self, lambda: [record["key"] for record in first.read(TOPIC)])
+
+    def test_kafka_4_2_waits_for_the_leader(self):
+        self.assertEqual(self.read_after_an_abort_without_a_leader("4.2.2", "PREPARE_ABORT"), ["committed"])
+
+    def test_kafka_4_4_commits_an_aborted_record(self):
+        self.assertEqual(self.read_after_an_abort_without_a_leader("", "COMPLETE_ABORT"), ["aborted", "committed"])
 
 
 class Timeouts(unittest.TestCase):

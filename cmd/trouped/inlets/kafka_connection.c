@@ -40,7 +40,10 @@ rt_err td_inlet_client_open(
 	td_secrets_file_done(&file);
 	RT_TRY(err);
 	kafka->topic = RT_MUST(td_kafka.topic_new(kafka->client, url.topic, NULL));
-	return td_kafka_topic_find(access, kafka->client, kafka->topic, &kafka->partitions, info);
+	struct td_kafka_layout layout;
+	RT_TRY(td_kafka_topic_find(access, kafka->client, kafka->topic, &layout, info));
+	kafka->partitions = layout.partitions;
+	return RT_OK;
 }
 
 void td_inlet_client_close(struct td_inlet_client *kafka)

@@ -213,7 +213,7 @@ rt_err td_inlet_source_check(
 	struct td_inlet *inlet, struct td_inlet_source *source, struct rt_errinfo *info)
 {
 	struct td_inlet_client *kafka = &source->kafka;
-	uint32_t count = 0;
+	struct td_kafka_layout layout;
 	if (kafka->client == NULL) {
 		return inlet->replaced != 0
 			       ? td_inlet_fail_replaced(inlet, inlet->replaced - 1, info)
@@ -222,9 +222,9 @@ rt_err td_inlet_source_check(
 	if (rt_clock_now_ms() < source->checked_ms + CHECK_MS) {
 		return RT_OK;
 	}
-	RT_TRY(td_kafka_topic_find(&kafka->access, kafka->client, kafka->topic, &count, info));
-	RT_TRY(count == kafka->partitions ? inlet_source_find_ends(inlet, source, info)
-					  : RT_E_AGAIN);
+	RT_TRY(td_kafka_topic_find(&kafka->access, kafka->client, kafka->topic, &layout, info));
+	RT_TRY(layout.partitions == kafka->partitions ? inlet_source_find_ends(inlet, source, info)
+						      : RT_E_AGAIN);
 	source->checked_ms = rt_clock_now_ms();
 	return RT_OK;
 }

@@ -61,9 +61,13 @@ RT_NODISCARD rt_err td_kafka_check(struct td_kafka_access *access, const char *s
 	rd_kafka_resp_err_t code, const char *why, struct rt_errinfo *info);
 
 /* ---- kafka_topic.c; both functions block for some seconds at most ---- */
-/* Counts the topic's partitions. Returns RT_E_NOTFOUND if it does not exist, or RT_E_IO. */
+struct td_kafka_layout {
+	uint32_t partitions;
+	bool is_unreplicated; /* a partition has a single replica */
+};
+/* Returns RT_E_NOTFOUND if the topic does not exist, or RT_E_IO. */
 RT_NODISCARD rt_err td_kafka_topic_find(struct td_kafka_access *access, rd_kafka_t *client,
-	rd_kafka_topic_t *topic, uint32_t *out_partitions, struct rt_errinfo *info);
+	rd_kafka_topic_t *topic, struct td_kafka_layout *out, struct rt_errinfo *info);
 /* Returns false too if the brokers do not tell. */
 bool td_kafka_topic_is_compacted(rd_kafka_t *client, const char *name);
 

@@ -236,7 +236,7 @@ static void producer_disconnect(struct td_kafka_producer *producer)
 	}
 	free(producer->position);
 	producer->client = NULL;
-	producer->is_compacted = false;
+	producer->is_compacted = producer->is_unreplicated = false;
 	producer->position = NULL;
 	producer->began_ms = 0;
 }
@@ -256,7 +256,7 @@ static rt_err producer_fence(struct td_kafka_producer *producer, struct rt_errin
 static rt_err producer_find_topic(struct td_kafka_producer *producer, const char *name,
 	rd_kafka_topic_t **out, struct rt_errinfo *info)
 {
-	uint32_t partitions;
+	struct td_kafka_layout layout;
 	for (size_t i = 0; i < producer->topic_count; i++) {
 		*out = producer->topics[i];
 		if (strcmp(td_kafka.topic_name(*out), name) == 0) {
@@ -266,13 +266,14 @@ static rt_err producer_find_topic(struct td_kafka_producer *producer, const char
 	RT_ARRAY_GROW(producer->topics, producer->topic_cap, producer->topic_count + 1);
 	*out = producer->topics[producer->topic_count++] =
 		RT_MUST(td_kafka.topic_new(producer->client, name, NULL));
-	RT_TRY(td_kafka_topic_find(&producer->access, producer->client, *out, &partitions, info));
+	RT_TRY(td_kafka_topic_find(&producer->access, producer->client, *out, &layout, info));
+	producer->is_unreplicated = producer->is_unreplicated || layout.is_unreplicated;
 	producer->is_compacted =
 		producer->is_compacted || td_kafka_topic_is_compacted(producer->client, name);
 	return RT_OK;
 }
 
-/* After a crash, Kafka 4.4 may complete a transaction without writing its markers. The consumer
+/* Kafka 4.3 and 4.4 write no transaction marker to a partition that has no leader. The consumer
  * group then keeps a pending offset, and never returns a stable one. Aborting a transaction that
  * includes the group discards the pending offset, so that only the cluster's position can cover
  * those records. Committing the offset instead would lose those of an aborted transaction. */
@@ -484,6 +485,7 @@ void td_kafka_producer_run(struct td_kafka_producer *producer, struct td_sink_jo
 		producer_report_failure(producer, job, info.text);
 	}
 	job->compacted = producer->is_compacted;
+	job->unreplicated = producer->is_unreplicated;
 }
 
 void td_kafka_producer_init(

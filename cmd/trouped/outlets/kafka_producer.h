@@ -7,6 +7,7 @@
  *
  * Failure:  a commit that times out is resumed. After any other error the producer is destroyed,
  *           and the next one learns from the position whether the transaction was committed.
+ *           This needs atomic transactions; kafka.md names the brokers that can break them.
  * Threads:  one thread, which may block for seconds. Any thread may set `cancelled`.
  */
 #ifndef CMD_TROUPED_OUTLETS_KAFKA_PRODUCER_H
@@ -24,7 +25,7 @@ struct td_kafka_producer {
 	char home[AC_OUTLET_TOPIC_MAX + 1]; /* the topic whose offset holds the position */
 	rd_kafka_topic_t **topics;          /* those that are known to exist, from `home` on */
 	size_t topic_count, topic_cap;
-	bool is_by_type, is_compacted;
+	bool is_by_type, is_compacted, is_unreplicated;
 	char *position;    /* the feed position at which the next delivery must begin */
 	uint64_t began_ms; /* when the open transaction began; 0 if none is open */
 	/* Until this time each delivery has its own transaction, so that a record which the broker

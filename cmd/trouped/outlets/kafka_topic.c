@@ -6,7 +6,7 @@
 #define CALL_MS 5000
 
 rt_err td_kafka_topic_find(struct td_kafka_access *access, rd_kafka_t *client,
-	rd_kafka_topic_t *topic, uint32_t *out_partitions, struct rt_errinfo *info)
+	rd_kafka_topic_t *topic, struct td_kafka_layout *out, struct rt_errinfo *info)
 {
 	const struct rd_kafka_metadata *metadata = NULL;
 	RT_TRY(td_kafka_check(access, "look up the topic",
@@ -14,7 +14,11 @@ rt_err td_kafka_topic_find(struct td_kafka_access *access, rd_kafka_t *client,
 	const bool is_listed = metadata->topic_cnt == 1;
 	const rd_kafka_resp_err_t code =
 		is_listed ? metadata->topics[0].err : RD_KAFKA_RESP_ERR_UNKNOWN_TOPIC_OR_PART;
-	*out_partitions = is_listed ? (uint32_t)metadata->topics[0].partition_cnt : 0;
+	*out = (struct td_kafka_layout){
+		.partitions = is_listed ? (uint32_t)metadata->topics[0].partition_cnt : 0};
+	for (uint32_t i = 0; i < out->partitions; i++) {
+		out->is_unreplicated |= metadata->topics[0].partitions[i].replica_cnt == 1;
+	}
 	td_kafka.metadata_destroy(metadata);
 	if (code == RD_KAFKA_RESP_ERR_UNKNOWN_TOPIC_OR_PART) {
 		return rt_errinfo_set(info, RT_E_NOTFOUND, "the topic %s does not exist; create it",

@@ -162,6 +162,7 @@ static void outlet_on_job_done(struct td_sink_job *job)
 	result.position = cmd_text_field(job->position);
 	result.provisional = job->provisional;
 	result.compacted = job->compacted;
+	result.unreplicated = job->unreplicated;
 	outlet_set_report(outlet, &result);
 	/* Errors of single events are not logged here, because the consumer service logs them. */
 	if (outlet->in_session && job->failed_event == 0 &&

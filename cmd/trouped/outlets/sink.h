@@ -32,7 +32,7 @@ struct td_sink_job {
 	 * Result in consumers.proto. */
 	Troupe__Consumers__Status status;
 	uint32_t failed_event;
-	bool provisional, compacted;
+	bool provisional, compacted, unreplicated;
 	char *position; /* malloc'd, or NULL */
 	char error[TD_SINK_ERROR_BYTES];
 };

@@ -17,6 +17,7 @@ import java.time.Instant;
 import java.util.*;
 import org.apache.kafka.clients.admin.*;
 import org.apache.kafka.clients.consumer.*;
+import org.apache.kafka.clients.producer.*;
 import org.apache.kafka.common.IsolationLevel;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.acl.*;
@@ -24,12 +25,14 @@ import org.apache.kafka.common.config.ConfigResource;
 import org.apache.kafka.common.header.Header;
 import org.apache.kafka.common.resource.*;
 import org.apache.kafka.common.serialization.ByteArrayDeserializer;
+import org.apache.kafka.common.serialization.StringSerializer;
 import org.apache.kafka.common.utils.Utils;
 
 public class Client {
     static final ObjectMapper JSON = new ObjectMapper();
     static String broker;
     static Admin admin;
+    static KafkaProducer<String, String> producer;
 
     public static void main(String[] arguments) throws Exception {
         broker = arguments[0];
@@ -53,8 +56,11 @@ public class Client {
         request.path("config").properties().forEach(entry -> config.put(entry.getKey(), entry.getValue().asText()));
         switch (request.get("verb").asText()) {
             case "create":
-                var created = new NewTopic(topic, request.get("partitions").asInt(), (short) 1).configs(config);
-                return admin.createTopics(List.of(created)).all().get();
+                Map<Integer, List<Integer>> replicas = new HashMap<>();
+                for (int partition = 0; partition < request.get("partitions").asInt(); partition++) {
+                    replicas.put(partition, List.of(JSON.treeToValue(request.get("brokers"), Integer[].class)));
+                }
+                return admin.createTopics(List.of(new NewTopic(topic, replicas).configs(config))).all().get();
             case "configure":
                 var changes = config.entrySet().stream().map(entry -> new AlterConfigOp(
                         new ConfigEntry(entry.getKey(), entry.getValue()), AlterConfigOp.OpType.SET)).toList();
@@ -75,6 +81,24 @@ public class Client {
                         new OffsetAndMetadata(0, request.get("metadata").asText()))).all().get();
             case "fence":
                 return admin.fenceProducers(List.of(id)).all().get();
+            case "begin":
+                if (producer == null) {
+                    producer = new KafkaProducer<>(Map.<String, Object>of("bootstrap.servers", broker,
+                            "transactional.id", "java", "transaction.timeout.ms", 600_000),
+                            new StringSerializer(), new StringSerializer());
+                    producer.initTransactions();
+                }
+                producer.beginTransaction();
+                return producer.send(new ProducerRecord<>(topic, id, id)).get().offset();
+            case "commit":
+                producer.commitTransaction();
+                return null;
+            case "abort":
+                producer.abortTransaction();
+                return null;
+            case "leaders":
+                return admin.describeTopics(List.of(topic)).allTopicNames().get().get(topic).partitions().stream()
+                        .filter(partition -> partition.leader() != null).count();
             case "transactions":
                 Map<String, String> states = new HashMap<>();
                 admin.listTransactions().all().get().forEach(t -> states.put(t.transactionalId(), t.state().name()));
