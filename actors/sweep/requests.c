@@ -6,8 +6,10 @@
 #include "actors/catalog/features.h"
 #include "actors/sweep/marks.h"
 #include "actors/system/progress.h"
+#include "proto/json.h"
 #include "proto/json_value.h"
 #include "proto/troupe.pb-c.h"
+#include "proto/validate.h"
 #include "runtime/base/text.h"
 
 #define BAD          TROUPE__CODE__CODE_BAD_REQUEST
@@ -232,4 +234,20 @@ bool ac_rewrite_check(const struct ac_registry *registry, const Troupe__Sweeps__
 		}
 	}
 	return true;
+}
+
+uint64_t ac_status_id(const struct ac_call *call)
+{
+	const ProtobufCMessageDescriptor *descriptor = &troupe__sweeps__start__descriptor;
+	struct rt_errinfo info = {0};
+	struct rt_bytes packed = {0};
+	if (call->in.json && pr_json_parse(descriptor, call->in.payload, &packed, &info) != RT_OK) {
+		return 0;
+	}
+	Troupe__Sweeps__Start *start =
+		pr_validate_unpack(descriptor, NULL, call->in.json ? packed : call->in.payload);
+	const uint64_t id = start != NULL ? start->id : 0;
+	troupe__sweeps__start__free_unpacked(start, NULL);
+	rt_bytes_free(packed);
+	return id;
 }

@@ -1,7 +1,7 @@
 /*
  * requests.h - validates the calls to "$sweeps/all" (proto/sweeps.proto).
  *
- * Each function returns false, with the call failed, if the request is invalid.
+ * Each check returns false, with the call failed, if the request is invalid.
  *
  * Threads: any thread.
  */
@@ -24,5 +24,8 @@ bool ac_rewrite_check(const struct ac_registry *registry, const Troupe__Sweeps__
 /* Returns true if a node before 0.23.0 could misread one of the markers that an erasure uses. */
 bool ac_rewrite_has_exact_marks(
 	const struct ac_registry *registry, const Troupe__Sweeps__Start *start);
+
+/* Returns the id of the sweep that a query Status asks for, or 0. A malformed payload is ignored. */
+uint64_t ac_status_id(const struct ac_call *call);
 
 #endif

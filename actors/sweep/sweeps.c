@@ -14,6 +14,7 @@
 #include "actors/catalog/features.h"
 #include "actors/sweep/doubts.h"
 #include "actors/sweep/freed.h"
+#include "actors/sweep/requests.h"
 #include "actors/sweep/retention.h"
 #include "actors/sweep/rewrites.h"
 #include "actors/system/consumer_table.pb-c.h"
@@ -31,6 +32,7 @@
 #define CALL_MS      30000u
 #define ROUNDS_MAX   8u /* most rounds of patching, while new events bring more data to erase */
 #define FINDINGS_MAX 100u
+#define REPORTS_MAX  64u /* earlier sweeps of a shard whose reports are kept */
 
 enum run_stage {
 	RUN_WAITING,
@@ -77,6 +79,9 @@ struct ac_sweeps {
 	TAILQ_HEAD(, run) queue;   /* only the first is active */
 	struct shard_sweeps {
 		struct run *run; /* the shard's newest sweep, or NULL */
+		/* A ring of the earlier sweeps' reports, whose callers may not have polled yet. */
+		Troupe__Sweeps__Shard *reports[REPORTS_MAX];
+		uint32_t report_count;
 		/* Number of entities that the last sweep skipped, or 1 if it failed; dry runs do
 		 * not count. [1] is for sweeps that erase a deleted entity's personal fields in
 		 * other entities, [0] for all other sweeps. */
@@ -467,18 +472,13 @@ static const char *run_state(const struct run *run)
 {
 	static const char *const names[] = {
 		"waiting", "reading", "rewriting", "checking", "planning", "planning", "done"};
-	if (run->stage == RUN_ENDED && run->result != RT_OK) {
-		return "failed";
-	}
-	return names[run->stage == RUN_ENDED && run->end > run->shard->committed ? RUN_PLANNING
-										 : run->stage];
+	return run->stage == RUN_ENDED && run->result != RT_OK ? "failed" : names[run->stage];
 }
 
-static void sweeps_report(struct run *run, const struct ac_shard *shard, struct ac_call *call)
+/* `run` may be NULL. The result points into it. */
+static Troupe__Sweeps__Shard run_report(struct run *run)
 {
 	Troupe__Sweeps__Shard report = TROUPE__SWEEPS__SHARD__INIT;
-	report.shard = shard->index;
-	report.committed = shard->committed;
 	report.state = (char *)(uintptr_t)(run != NULL ? run_state(run) : "idle");
 	if (run != NULL) {
 		report.id = run->request->id;
@@ -514,7 +514,33 @@ static void sweeps_report(struct run *run, const struct ac_shard *shard, struct 
 			report.changed = &run->plan.sagas.changed;
 		}
 	}
+	return report;
+}
+
+/* Responds with the report of the sweep `id` if that is kept, and otherwise with the newest. */
+static void sweeps_report(
+	struct shard_sweeps *own, const struct ac_shard *shard, uint64_t id, struct ac_call *call)
+{
+	static char planning[] = "planning";
+	Troupe__Sweeps__Shard report = run_report(own->run);
+	for (uint32_t age = 1; report.id != id && age <= own->report_count && age <= REPORTS_MAX;
+		age++) {
+		const Troupe__Sweeps__Shard *kept =
+			own->reports[(own->report_count - age) % REPORTS_MAX];
+		report = kept->id == id ? *kept : report;
+	}
+	report.shard = shard->index;
+	report.committed = shard->committed;
+	report.state = report.sweep > shard->committed ? planning : report.state;
 	ac_call_reply(call, &report.base);
+}
+
+static void sweeps_keep_report(struct shard_sweeps *own)
+{
+	const Troupe__Sweeps__Shard report = run_report(own->run);
+	Troupe__Sweeps__Shard **slot = &own->reports[own->report_count++ % REPORTS_MAX];
+	troupe__sweeps__shard__free_unpacked(*slot, NULL);
+	*slot = pr_copy(&report.base, NULL);
 }
 
 /* Takes ownership of the request. Ignores it if the shard is still sweeping, or has run this id. */
@@ -527,6 +553,7 @@ static void sweeps_start(
 		return;
 	}
 	if (last != NULL) {
+		sweeps_keep_report(&sweeps->shards[shard->index]);
 		run_free(last);
 	}
 	struct run *run = RT_MUST(malloc(sizeof(*run)));
@@ -575,7 +602,8 @@ void ac_sweeps_call(struct ac_sweeps *sweeps, struct ac_shard *shard, struct ac_
 		if (request != NULL) {
 			sweeps_start(sweeps, shard, request);
 		}
-		sweeps_report(sweeps->shards[shard->index].run, shard, call);
+		sweeps_report(
+			&sweeps->shards[shard->index], shard, asks ? ac_status_id(call) : 0, call);
 	}
 	ac_answer(shard->host, call);
 }
@@ -585,6 +613,9 @@ void ac_sweeps_leave(struct ac_sweeps *sweeps, const struct ac_shard *shard)
 	struct run *run = sweeps->shards[shard->index].run;
 	if (run == NULL) {
 		return;
+	}
+	for (uint32_t i = 0; i < REPORTS_MAX; i++) {
+		troupe__sweeps__shard__free_unpacked(sweeps->shards[shard->index].reports[i], NULL);
 	}
 	sweeps->shards[shard->index] = (struct shard_sweeps){0};
 	if (run->stage != RUN_ENDED) {

@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "actors/access/access.h"
+#include "actors/call/operations.h"
 #include "actors/system/stored_state.h"
 #include "proto/validate.h"
 #include "sharding/region/log_calls.h"
@@ -211,7 +212,7 @@ static void sweep_job_ask_meta_group(
 
 void sh_sweep_job_ask_shards(struct sh_sweep_job *job)
 {
-	const bool starts = job->start.id != 0;
+	const bool starts = job->call == NULL || job->call->operation != AC_OP_SWEEPS_STATUS;
 	struct pr_call in = {.kind = starts ? TROUPE__KIND__KIND_COMMAND : TROUPE__KIND__KIND_QUERY,
 		.type = rt_bytes_str(AC_SWEEPS_TYPE),
 		.name = rt_bytes_str(!starts                ? "Status"

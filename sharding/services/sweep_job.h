@@ -130,8 +130,8 @@ void *sh_sweep_job_state(struct sh_sweep_job *job, const struct ac_call *call,
 void sh_sweep_job_call_table(struct sh_sweep_job *job, const char *id,
 	const Troupe__Consumer__Row *row, void (*then)(struct sh_sweep_job *job));
 void sh_sweep_job_reply(struct sh_sweep_job *job, const ProtobufCMessage *message);
-/* Sends the request job->start to the shards' leaders. If job->start has no sweep id, asks the
- * leaders for their sweep status instead. */
+/* Sends the request job->start to the shards' leaders. For the query Status, asks them for the
+ * reports of job->start.id instead. */
 void sh_sweep_job_ask_shards(struct sh_sweep_job *job);
 
 /* Each of these functions starts one stage of the job; the later stages follow by themselves. */

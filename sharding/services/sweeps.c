@@ -126,6 +126,7 @@ static void sweeps_take_call(struct rt_thread *thread, struct rt_post *post)
 		goes_on = sh_sweep_job_conclude(job);
 		break;
 	case AC_OP_SWEEPS_STATUS:
+		job->start.id = ac_status_id(call);
 		sh_sweep_job_ask_shards(job);
 		break;
 	case AC_OP_SWEEPS_RULES:

@@ -13,6 +13,7 @@ import sys
 import tempfile
 import threading
 import unittest
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, make_dataclass
 from datetime import date
 from typing import Annotated, Any, Literal, Union
@@ -389,6 +390,27 @@ class OnOneNode(unittest.TestCase):
         self.assertIn("such as remind of order/a", self.erase("customer/42", code=REFUSED).err)
         self.node.advance(hours=2)
         self.assertEqual(self.erase("customer/42", "--json").answer["timers"], 1)
+
+    def test_erasures_at_the_same_time_report_their_own_counts(self):
+        self.start()
+        for number in range(8):
+            self.place(f"o{number}", f"c{number}")
+        with ThreadPoolExecutor(8) as pool:
+            results = list(pool.map(lambda number: self.erase(f"customer/c{number}", "--json"), range(8)))
+        self.assertEqual([result.answer["changed_events"] for result in results], [1] * 8)
+
+    def test_the_reports_of_the_last_64_sweeps_are_kept(self):
+        self.start()
+
+        def reported(verb, name, **payload):
+            shards = self.call(verb, "$sweeps/all", name, json.dumps(payload)).answer["reply"]["shards"]
+            return {(int(shard.get("id", 0)), shard["state"]) for shard in shards}
+
+        for id in range(1, 67):
+            until(self, lambda: reported("send", "Start", id=id, dryRun=True) == {(id, "done")})
+        self.assertEqual([reported("query", "Status", id=id) for id in (66, 65, 2, 1)],
+                         [{(id, "done")} for id in (66, 65, 2, 66)])
+        self.assertEqual(reported("query", "Status", unknown=2), {(66, "done")})
 
     def test_a_process_manager_that_is_behind_gets_the_real_values(self):
         seen = []

@@ -49,7 +49,8 @@ enum tr_exit tr_sweep_call(const struct tr_options *options, struct troupe_clien
 	const struct rt_bytes payload =
 		call->message != NULL ? pr_pack(call->message) : (struct rt_bytes){0};
 	const struct troupe_call sent = {
-		.kind = call->message != NULL ? TROUPE_COMMAND : TROUPE_QUERY,
+		.kind = call->message != NULL && strcmp(call->name, "Status") != 0 ? TROUPE_COMMAND
+										   : TROUPE_QUERY,
 		.type = AC_SWEEPS_TYPE,
 		.id = AC_SWEEPS_ALL,
 		.name = call->name,
@@ -274,12 +275,14 @@ static void sweeping_take_report(
  * accept it. */
 static enum tr_exit sweeping_plan(struct sweeping *sweeping, Troupe__Sweeps__Start start)
 {
+	Troupe__Sweeps__Start asked = TROUPE__SWEEPS__START__INIT;
+	asked.id = start.id;
 	for (bool first = true; first || sweeping->open_count > 0; first = false) {
 		const bool starts = first || sweeping->again_count > 0;
 		const struct tr_sweep_call call = {!starts                     ? "Status"
 						   : ac_sweep_rewrites(&start) ? "Rewrite"
 									       : "Start",
-			starts ? &start.base : NULL, &troupe__sweeps__report__descriptor};
+			starts ? &start.base : &asked.base, &troupe__sweeps__report__descriptor};
 		Troupe__Sweeps__Report *report;
 		const enum tr_exit code =
 			tr_sweep_call(sweeping->options, sweeping->client, &call, (void **)&report);
@@ -424,9 +427,13 @@ static enum tr_exit sweeping_check_copies(
 	return code;
 }
 
+/* A leader takes two sweeps with the same id for one, so the id is random, and not made of the time.
+ * It has 52 bits, which JSON's numbers hold. */
 static uint64_t sweeping_new_id(void)
 {
-	return rt_clock_wall_ms() * 1000 + (uint64_t)getpid() % 1000;
+	uint64_t random;
+	RT_ASSERT(uv_random(NULL, NULL, &random, sizeof(random), 0, NULL) == 0);
+	return random >> 12 | UINT64_C(1) << 51;
 }
 
 enum tr_exit tr_sweep_run(const struct tr_options *options, Troupe__Sweeps__Start *start)

@@ -16,9 +16,9 @@
 
 #define TR_SWEEP_POLL_MS 100u
 
-/* Calls "$sweeps/all": a command if `message` is given, and otherwise a query. On TR_DONE *out is
- * the response, which the caller frees with protobuf-c. Returns TR_USAGE if `client` is NULL,
- * because tr_client_open has failed. */
+/* Calls "$sweeps/all": a query if the name is Status or `message` is NULL, and otherwise a command.
+ * On TR_DONE *out is the response, which the caller frees with protobuf-c. Returns TR_USAGE if
+ * `client` is NULL, because tr_client_open has failed. */
 struct tr_sweep_call {
 	const char *name;
 	const ProtobufCMessage *message;
