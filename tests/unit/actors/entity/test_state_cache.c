@@ -75,7 +75,7 @@ static void settle(void)
 	} while (!model.is_quiet);
 }
 
-static void run(uint64_t memory, uint32_t most_states)
+static void run(uint64_t memory, uint32_t most_states, uint64_t most_bytes)
 {
 	model = (struct model){0};
 	rt_random_seed(&model.random, memory);
@@ -85,6 +85,7 @@ static void run(uint64_t memory, uint32_t most_states)
 	for (int round = 0; round < 40; round++) {
 		const uint32_t count = bed.shard.states.index.count;
 		assert_in_range(count, round > 0, most_states);
+		assert_in_range(bed.shard.states.index.entry_bytes, 0, most_bytes);
 		bed_do(&bed, reopen, &memory);
 		settle();
 		assert_int_equal(bed.shard.states.index.count, count);
@@ -101,14 +102,14 @@ static void run(uint64_t memory, uint32_t most_states)
 static void a_state_is_the_last_one_put(void **state)
 {
 	(void)state;
-	run(64u << 20, ENTITIES);
+	run(64u << 20, ENTITIES, UINT64_MAX);
 }
 
 static void a_full_cache_evicts(void **state)
 {
 	(void)state;
-	run(1, 650);     /* by the size of the states */
-	run(36000, 768); /* by the size of the index */
+	run(1, 768, 257 * 1024);     /* by the size of the states: 256 KiB, and the last one put */
+	run(36000, 768, UINT64_MAX); /* by the size of the index */
 }
 
 int main(void)
