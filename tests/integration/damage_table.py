@@ -338,12 +338,12 @@ class Case(cluster.ClusterTest):
             self.assert_alert(node, "data_damaged", words)
 
     @contextlib.contextmanager
-    def no_repairs(self, node):
+    def no_repairs(self, node, is_needless=bool):
         """Holds the repair of a log back, which must need no refill. Yields what keeps it so past midnight."""
         use_up_repairs(node)
         yield lambda: use_up_repairs(node)
         Path(node.data, "db", "REPAIRS").unlink()
-        self.assert_logged(node, r"repaired \S+\.sst")
+        self.until(lambda: re.search(r"repaired \S+\.sst", node.log()[self.logged:]) or is_needless())
         self.assertNotIn(LOST, node.log()[self.logged:])
 
 
@@ -539,7 +539,8 @@ class Erasures:
         with self.row("erasure between damage and repair") as node:
             person = people[self.acks[self.account].shard]
             table, = tables(node, mark=ref_of(person, 2))
-            with self.no_repairs(node) as hold:
+            # The erasure's compaction replaces the file without a repair if the damaged block is cached.
+            with self.no_repairs(node, lambda: not table.exists()) as hold:
                 flip_inside(table)
                 self.scrub(node)
                 self.assert_alert(node, "data_damaged", table.name, hold)
