@@ -1,8 +1,10 @@
 """The relocatable archives: in a tree that has nothing but glibc, and for the other architecture under qemu-user."""
+import contextlib
 import glob
 import json
 import os
 import platform
+import random
 import shutil
 import socket
 import subprocess
@@ -44,9 +46,13 @@ def download(pattern: str) -> str:
 
 
 def free_port() -> int:
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        return int(probe.getsockname()[1])
+    """The next port is free too, because a node listens there for other nodes. No outgoing connection gets either."""
+    while True:
+        port = random.randrange(18_000, 20_000, 2)
+        with contextlib.suppress(OSError), socket.socket() as rpc, socket.socket() as peers:
+            rpc.bind(("127.0.0.1", port))
+            peers.bind(("127.0.0.1", port + 1))
+            return port
 
 
 class Installation:
