@@ -141,7 +141,8 @@ void sh_feed_was_read(struct sh_feed_request *request, struct ac_page *page)
 {
 	struct sh_feed *feed = request->feed;
 	uint64_t now = rt_thread_now_ms(feed->options.host->thread);
-	bool news = page->more = sh_feed_has_new(request);
+	bool news = sh_feed_has_new(request);
+	page->more = news || request->falls_short;
 	bool enough = page->count > 0 || now >= request->deadline_ms || feed->stopped;
 	enum sh_feed_joined joined = request->remote != NULL ? sh_feed_join(request, page)
 				     : enough                ? SH_FEED_FULL
@@ -409,6 +410,8 @@ static const char *feed_read_request(struct sh_feed_request *request)
 	uint32_t wait_ms = in->wait_ms < WAIT_MAX_MS ? in->wait_ms : WAIT_MAX_MS;
 	request->deadline_ms = rt_thread_now_ms(feed->options.host->thread) + wait_ms;
 	request->part = request->call->forwarded;
+	request->wants_end =
+		wait_ms == 0 && feed->options.wire != NULL && strcmp(in->position, "end") != 0;
 	request->limit = in->limit;
 	request->sized = in->max_bytes != 0;
 	request->max_bytes = page_bytes(request->call, in->max_bytes);

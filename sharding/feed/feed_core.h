@@ -60,6 +60,10 @@ struct sh_feed_request {
 	bool unsure;
 	/* the request is another node's read of some shards, and is never forwarded again */
 	bool part;
+	/* The request does not wait for events, so its caller may stop at the end of the feed. */
+	bool wants_end;
+	/* The request wants the end, and reads the backlog of a replica that is catching up. */
+	bool falls_short;
 	/* State for shards that are not local; NULL if there never were any. */
 	struct sh_feed_remote *remote;
 	struct sh_history_read mark_read;
@@ -132,6 +136,14 @@ static inline uint64_t sh_feed_committed(const struct sh_feed *feed, uint32_t sh
 	return atomic_load_explicit(&feed->options.committed[shard], memory_order_acquire);
 }
 
+/* Returns true if the request must not take the end of the local log for the end of the shard. Call
+ * it before sh_feed_committed: the region stores the offset first. */
+static inline bool sh_feed_is_behind(const struct sh_feed_request *request, uint32_t shard)
+{
+	return request->wants_end &&
+	       !atomic_load_explicit(&request->feed->options.in_step[shard], memory_order_acquire);
+}
+
 /* Returns the history mark of the request's position in the shard, or 0 if it is not known. */
 static inline uint32_t sh_feed_mark_at(const struct sh_feed_request *request, uint32_t shard)
 {
@@ -178,7 +190,7 @@ void sh_feed_fail_gone(struct sh_feed_request *request, uint32_t shard);
 
 /* ---- feed_remote.c ---- */
 /* Records that the request wants a shard that is not on this node, or whose local log ends before
- * the request's position. */
+ * the request's position, or ends there and is behind. */
 void sh_feed_note_remote(struct sh_feed_request *request, uint32_t shard);
 /* Reads the shards noted by sh_feed_note_remote at other nodes, then continues the request. */
 void sh_feed_read_remote(struct sh_feed_request *request);

@@ -56,6 +56,7 @@ static bool feed_history_fits(struct sh_feed_request *request, uint32_t shard)
 {
 	struct sh_history *history = request->feed->history;
 	uint64_t offset = request->position[shard];
+	const bool is_behind = sh_feed_is_behind(request, shard);
 	uint64_t upto = sh_feed_committed(request->feed, shard);
 	uint32_t mark = sh_feed_mark_at(request, shard);
 	uint32_t own = 0;
@@ -65,6 +66,10 @@ static bool feed_history_fits(struct sh_feed_request *request, uint32_t shard)
 		sh_feed_note_remote(request, shard);
 		return true;
 	}
+	if (is_behind && offset == upto) {
+		sh_feed_note_remote(request, shard);
+	}
+	request->falls_short = request->falls_short || (is_behind && offset < upto);
 	if (mark == 0) {
 		return true;
 	}
@@ -79,7 +84,7 @@ void sh_feed_check(struct sh_feed_request *request)
 {
 	uint32_t shards = request->feed->options.shard_count;
 	uint32_t i = 0;
-	request->unsure = false;
+	request->unsure = request->falls_short = false;
 	if (request->remote != NULL) {
 		memset(request->remote->shards, 0, sizeof(request->remote->shards));
 	}

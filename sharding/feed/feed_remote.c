@@ -193,10 +193,15 @@ static bool feed_remote_take_place(struct sh_feed_request *request, const struct
 		sh_feed_fail_gone(request, place->shard);
 		return false;
 	}
+	const bool is_behind = sh_feed_is_behind(request, place->shard);
 	if (!request->part) {
 		request->feed->routes[place->shard] = place->node;
 	}
-	if (place->here && (request->part || place->node == 0)) {
+	if (is_behind && !request->part && place->node == 0 &&
+		feed_remote_now_ms(request) + 2 * AGAIN_MS < remote->until_ms) {
+		/* A node that has just started will soon know the leader, so look again. */
+		sh_bits_remove(remote->placed, place->shard);
+	} else if (place->here && (place->node == 0 || (request->part && !is_behind))) {
 		/* Wait until the local log reaches the position, instead of asking another node. */
 		sh_bits_add(remote->stay, place->shard);
 		sh_bits_remove(remote->shards, place->shard);

@@ -114,8 +114,9 @@ struct sh_node {
 	struct ac_positional *positional;
 	struct ac_consumers_load consumers_load;
 	struct sh_feed *feed;
-	/* Two arrays of offsets, indexed by Raft group; struct sh_region_options describes them. */
+	/* Arrays that are indexed by Raft group; struct sh_region_options describes them. */
 	_Atomic uint64_t *committed, *since;
+	_Atomic bool *in_step;
 	struct sh_tails *tails;
 	struct ac_sessions *sessions;
 	struct sh_usage *usage;

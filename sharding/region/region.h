@@ -50,6 +50,10 @@ struct sh_region_options {
 	 * same term (history.h). The array is shared: each region writes only the entries of its
 	 * own groups. */
 	_Atomic uint64_t *since;
+	/* For each Raft group on this node, whether `committed` follows the leader's commits. It is
+	 * false from the start, or from when the replica hears of commits that it has not received,
+	 * until it has all that its leader has committed. Shared like `since`. */
+	_Atomic bool *in_step;
 	/* Counts the calls in flight on the node, forwarded calls included. */
 	_Atomic uint64_t *calls;
 	/* The node's rate limit for log reads on behalf of lagging peers. */

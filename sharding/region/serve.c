@@ -350,6 +350,19 @@ void sh_serve_refused(struct sh_group *group, const char *why)
 }
 
 /* ---- commits ---- */
+/* A replica that has received all committed records stays in step while it syncs the newest. */
+static void serve_set_current(struct sh_group *group, bool is_current)
+{
+	struct sh_region *region = group->region;
+	const struct sh_raft *raft = sh_replica_raft(group->replica);
+	_Atomic bool *in_step = &region->options.in_step[group->shard.index];
+	const bool was = atomic_load_explicit(in_step, memory_order_relaxed);
+	ps_sweep_set_current(region->host.store, group->shard.index, is_current);
+	if (was != (is_current || (was && raft->is_level))) {
+		atomic_store_explicit(in_step, !was, memory_order_release);
+	}
+}
+
 static void serve_publish(struct sh_group *group, uint64_t upto)
 {
 	struct sh_region *region = group->region;
@@ -359,7 +372,7 @@ static void serve_publish(struct sh_group *group, uint64_t upto)
 	 * so that a feed never sees the new offset with the flag wrongly set. */
 	const bool is_current = sh_raft_is_current(sh_replica_raft(group->replica), upto);
 	if (!is_current) {
-		ps_sweep_set_current(region->host.store, shard, false);
+		serve_set_current(group, false);
 	}
 	/* Write `since`, the start of the term at `upto`, first: a thread that sees the new commit
 	 * offset then sees this value or a newer one (history.c). */
@@ -368,7 +381,7 @@ static void serve_publish(struct sh_group *group, uint64_t upto)
 	/* Publish the commit offset before responses are sent, so that a client that has its
 	 * response finds the events in the feed, which runs on another thread. */
 	atomic_store_explicit(&region->options.committed[shard], upto, memory_order_release);
-	ps_sweep_set_current(region->host.store, shard, is_current);
+	serve_set_current(group, is_current);
 	region->progressed = true;
 }
 
@@ -448,9 +461,8 @@ void sh_serve_tick(struct sh_region *region)
 			serve_caught_up(&group->serve.catchup, RT_E_FENCED);
 		}
 		const uint64_t applied = serve_sweeps(group).applied;
-		ps_sweep_set_current(region->host.store, group->shard.index,
-			sh_raft_is_current(
-				sh_replica_raft(group->replica), group->serve.committed));
+		serve_set_current(group, sh_raft_is_current(sh_replica_raft(group->replica),
+						 group->serve.committed));
 		serve_open_state_cache(group);
 		if (applied != group->serve.swept) {
 			group->serve.swept = applied;

@@ -323,6 +323,7 @@ static void open_region(struct cs_node *node, uint32_t i)
 		.thread_count = node->thread_count,
 		.committed = node->committed,
 		.since = node->since,
+		.in_step = node->in_step,
 		.calls = &node->calls,
 		.tails = node->tails,
 		.pace = &node->pace,
@@ -365,6 +366,7 @@ static void open_feed(struct cs_node *node)
 		.readers = 2,
 		.committed = node->committed,
 		.since = node->since,
+		.in_step = node->in_step,
 		.tails = node->tails,
 		.wire = &node->wire,
 		.instance = node->instance,
@@ -378,6 +380,7 @@ static void open_parts(struct cs_node *node)
 	struct cs *cs = node->cs;
 	memset(node->committed, 0, sizeof(node->committed));
 	memset(node->since, 0, sizeof(node->since));
+	memset(node->in_step, 0, sizeof(node->in_step));
 	struct rt_errinfo info = {0};
 	/* Another process may have been given another number of them. */
 	node->thread_count = 1 + (uint32_t)cs_below(cs, cs->shape.workers);

@@ -493,6 +493,17 @@ class InACluster(cluster.ClusterTest):
         self.assertEqual(without(kept(self.call("feed").lines), "version"), kept(events))
         self.check()
 
+    def test_an_export_is_whole_at_a_node_that_is_catching_up(self):
+        node = self.start(3)[0]
+        path = os.path.join(self.directory, "events")
+        for round in 1, 2:
+            node.kill9()
+            with open(path, "w") as file:
+                file.write(as_json(each for n in range(40) for each in account(f"a{round}-{n}", 500)))
+            self.call("import", path)
+            node.start(wait=round == 1)
+            self.assertEqual(self.call("feed", url=node.url).out.count("\n"), round * 40 * 500)
+
 
 class OnDisk(unittest.TestCase):
     def test_a_history_that_begins_late_survives_a_restart_a_check_and_a_backup(self):

@@ -27,15 +27,18 @@ struct host {
 	struct sh_wire wire;
 	uint64_t number;        /* as a node, from 1 */
 	uint32_t held;          /* bit i: shard i */
+	uint32_t behind;        /* bit i: its replica of shard i gets no further records */
 	bool cut, deaf;         /* nothing is sent to it; what is sent to it is lost */
 	_Atomic uint32_t asked; /* frames with questions that it got */
 	uint64_t first_id;      /* of the first question that it sent */
 	_Atomic uint64_t committed[SHARDS], since[SHARDS];
+	_Atomic bool in_step[SHARDS];
 };
 
 static struct {
 	struct t_node t;
 	struct host hosts[HOSTS];
+	uint32_t blind; /* so many lookups find no node */
 } bed;
 
 static uint64_t seed = 0x452821e638d01377u;
@@ -126,10 +129,14 @@ static rt_err send_frame(void *arg, uint64_t node, enum sh_lane lane, struct rt_
 static void place(struct rt_thread *worker, struct sh_location *asked)
 {
 	(void)worker;
+	if (bed.blind > 0) {
+		bed.blind--;
+		return;
+	}
 	for (uint32_t i = 1; i < HOSTS; i++) {
 		const struct host *host = &bed.hosts[i];
 		if ((host->held >> asked->shard & 1) != 0 && !host->cut && asked->node == 0 &&
-			host->number != asked->exclude) {
+			(host->behind >> asked->shard & 1) == 0 && host->number != asked->exclude) {
 			asked->node = host->number;
 		}
 	}
@@ -145,6 +152,10 @@ static void look(void *arg)
 		struct host *host = &bed.hosts[i];
 		for (uint32_t shard = 0; shard < SHARDS; shard++) {
 			bool held = (host->held >> shard & 1) != 0;
+			atomic_store(&host->in_step[shard], (host->behind >> shard & 1) == 0);
+			if (!host->in_step[shard]) {
+				continue;
+			}
 			atomic_store(&host->since[shard],
 				held ? atomic_load(&bed.t.node->since[shard]) : UINT64_MAX);
 			atomic_store(&host->committed[shard],
@@ -167,6 +178,7 @@ static void open_desks(void *arg)
 			.readers = 2,
 			.committed = host->committed,
 			.since = host->since,
+			.in_step = host->in_step,
 			.tails = node->tails,
 			.wire = &host->wire,
 			.instance = host->number,
@@ -508,6 +520,55 @@ static const char *path_in(uint32_t shard)
 	}
 }
 
+/* Gives each shard an event that the host does not get. */
+static void leave_behind(uint32_t host)
+{
+	bed.hosts[host].behind = ALL;
+	for (uint32_t shard = 0; shard < SHARDS; shard++) {
+		deposit(path_in(shard));
+	}
+	on_worker(look, NULL);
+}
+
+static void a_replica_that_is_behind_does_not_end_the_feed(void **state)
+{
+	(void)state;
+	static const uint32_t held[HOSTS] = {ALL, ALL, 0, 0};
+	begin(held);
+	leave_behind(0);
+	bed.hosts[2].feed->routes[7] = 1;
+	Troupe__ReadFeed request = TROUPE__READ_FEED__INIT;
+	struct seen whole = read_all(bed.t.node->feed, &request);
+	for (uint32_t host = 0; host < 3; host += 2) {
+		struct seen seen = read_all(bed.hosts[host].feed, &request);
+		assert_same(&seen, &whole);
+	}
+	end();
+}
+
+static void a_replica_that_is_behind_looks_for_a_leader_and_then_gives_what_it_has(void **state)
+{
+	(void)state;
+	static const uint32_t held[HOSTS] = {ALL, ALL, 0, 0};
+	begin(held);
+	Troupe__ReadFeed request = TROUPE__READ_FEED__INIT;
+	struct sh_feed *feed = bed.hosts[0].feed;
+	struct seen seen = read_all(feed, &request);
+	const struct seen before = seen;
+	leave_behind(0);
+	bed.blind = UINT32_MAX;
+	for (int tries = 0; read_page(feed, &request, &seen, 300) != 0; tries++) {
+		assert_true(tries < 20);
+	}
+	assert_false(seen.more);
+	assert_same(&seen, &before);
+
+	bed.blind = SHARDS;
+	assert_int_equal(read_page(feed, &request, &seen, 0), 0);
+	assert_true(seen.events > before.events);
+	end();
+}
+
 static bool waits(uint32_t host)
 {
 	struct sh_feed_stats stats;
@@ -587,6 +648,9 @@ int main(void)
 		cmocka_unit_test(what_is_here_goes_on_without_the_rest),
 		cmocka_unit_test(two_nodes_do_not_send_each_other_for_a_shard),
 		cmocka_unit_test(another_node_answers_when_one_is_lost),
+		cmocka_unit_test(a_replica_that_is_behind_does_not_end_the_feed),
+		cmocka_unit_test(
+			a_replica_that_is_behind_looks_for_a_leader_and_then_gives_what_it_has),
 		cmocka_unit_test(who_waits_has_one_poll_at_each_node),
 		cmocka_unit_test(a_new_process_does_not_ask_under_the_ids_of_the_last),
 	};
