@@ -28,6 +28,7 @@ def step(weight):
 
 class Steps(World):
     follower = standby = None  # the continuous backup of the current history, and its standby
+    erasure = None  # the result of the last one
     webhooks = 0
 
     def choose(self, type, number):
@@ -196,7 +197,8 @@ class Steps(World):
         id = self.choose(Wallet, number)
         self.owe()
         values = [value for value, owner in self.planted.items() if owner in (id, id + "-copy")]
-        if self.attempt("erase", "wallet/" + id, "--why", "asked", timeout="10").code == DONE:
+        self.erasure = self.attempt("erase", "wallet/" + id, "--why", "asked", timeout="10")
+        if self.erasure.code == DONE:
             self.check_erased(values)
         else:
             self.half_erased |= {Name.id(value) for value in values}

@@ -38,7 +38,7 @@ class Once(Steps):
         self.note(0)
         self.wait("the outlet had read ahead", lambda: self.listed("hook").get("lag_events"))
         self.erase(0)
-        self.assertEqual(len(self.erased), 1)
+        self.assertEqual(len(self.erased), 1, self.erasure.err)
         self.finish()
 
     def test_a_second_erasure_tells_the_projection_of_values_that_have_expired_since_the_first(self):
