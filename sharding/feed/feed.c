@@ -506,7 +506,12 @@ void sh_feed_stop(struct sh_feed *feed)
 	rt_timer_stop(feed->options.host->thread, &feed->tick);
 	struct sh_feed_request *request, *next;
 	LIST_FOREACH_SAFE (request, &feed->requests, at, next) {
-		if (request->waiting) {
+		if (request->waiting && request->wants_end) {
+			/* It waits for another node, and an empty page would pass for the end. */
+			sh_feed_stop_waiting(request);
+			sh_feed_fail(request, TROUPE__CODE__CODE_UNAVAILABLE,
+				"the node is shutting down");
+		} else if (request->waiting) {
 			sh_feed_stop_waiting(request);
 			sh_feed_finish_empty(request);
 		} else if (request->remote != NULL) {

@@ -212,6 +212,7 @@ void sh_parts_ask(
 						     : send_read(request, part, wait_ms, position);
 	if (err != RT_OK) {
 		forget_route(feed, part);
+		sh_bits_subtract(remote->placed, shards);
 		feed_parts_drop(feed, part);
 	} else if (feed->part_count == 1) {
 		rt_timer_start(thread, &feed->tick, TICK_MS);

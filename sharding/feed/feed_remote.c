@@ -23,6 +23,7 @@
 #define AGAIN_MS    50u  /* retry interval while no node is found that holds a shard */
 /* how long a request normally retries a shard for which no node was found */
 #define PATIENCE_MS 3000u
+#define PART_MS     2500u /* the same for a part, which must respond before its sender gives up */
 #define POLL_MS     5000u /* duration of one long poll at another node */
 
 static uint64_t feed_remote_now_ms(const struct sh_feed_request *request)
@@ -37,7 +38,7 @@ static uint64_t feed_remote_now_ms(const struct sh_feed_request *request)
  * first, but never before the end of the request's long poll. */
 static uint64_t feed_remote_deadline(const struct sh_feed_request *request)
 {
-	uint64_t until = feed_remote_now_ms(request) + PATIENCE_MS;
+	uint64_t until = feed_remote_now_ms(request) + (request->part ? PART_MS : PATIENCE_MS);
 	uint64_t given_up = request->call->deadline_ms;
 	if (given_up != 0 && until + AGAIN_MS > given_up) {
 		until = given_up > AGAIN_MS ? given_up - AGAIN_MS : 0;
@@ -197,7 +198,7 @@ static bool feed_remote_take_place(struct sh_feed_request *request, const struct
 	if (!request->part) {
 		request->feed->routes[place->shard] = place->node;
 	}
-	if (is_behind && !request->part && place->node == 0 &&
+	if (is_behind && place->here && place->node == 0 &&
 		feed_remote_now_ms(request) + 2 * AGAIN_MS < remote->until_ms) {
 		/* A node that has just started will soon know the leader, so look again. */
 		sh_bits_remove(remote->placed, place->shard);
@@ -273,7 +274,10 @@ void sh_feed_read_remote(struct sh_feed_request *request)
 			lookup->places[lookup->count++] = (struct sh_location){.shard = i,
 				.offset = request->position[i],
 				.here = here,
-				.exclude = feed->refused[i]};
+				/* Without its leader, a replica that is behind would end the feed. */
+				.exclude = here && sh_feed_is_behind(request, i)
+						   ? 0
+						   : feed->refused[i]};
 			sh_bits_add(remote->placed, i);
 		}
 	}

@@ -58,7 +58,7 @@ void td_sse_fetch(struct td_request *request)
 	read.marked = true;
 	read.notices = request->deletions;
 	read.limit = stream->begun ? 0 : 1;
-	read.wait_ms = stream->begun ? STREAM_WAIT_MS : 0;
+	read.wait_ms = stream->caught_up ? STREAM_WAIT_MS : 0;
 	rt_bytes_free(stream->payload);
 	stream->payload = pr_pack(&read.base);
 	request->call.in = (struct pr_call){.kind = TROUPE__KIND__KIND_FEED,

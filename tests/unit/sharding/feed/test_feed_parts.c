@@ -536,6 +536,7 @@ static void a_replica_that_is_behind_does_not_end_the_feed(void **state)
 	static const uint32_t held[HOSTS] = {ALL, ALL, 0, 0};
 	begin(held);
 	leave_behind(0);
+	bed.hosts[0].feed->refused[3] = 2; /* The leader has failed once. */
 	bed.hosts[2].feed->routes[7] = 1;
 	Troupe__ReadFeed request = TROUPE__READ_FEED__INIT;
 	struct seen whole = read_all(bed.t.node->feed, &request);
@@ -575,6 +576,44 @@ static bool waits(uint32_t host)
 	on_worker(look, NULL);
 	sh_feed_stats(bed.hosts[host].feed, &stats);
 	return stats.waiting > 0;
+}
+
+static void a_part_that_is_behind_looks_for_a_leader(void **state)
+{
+	(void)state;
+	static const uint32_t held[HOSTS] = {ALL, ALL, 0, 0};
+	begin(held);
+	Troupe__ReadFeed request = TROUPE__READ_FEED__INIT;
+	request.shards = (uint32_t[]){7};
+	request.n_shards = 1;
+	struct seen seen = read_all(bed.hosts[0].feed, &request);
+	const uint32_t before = seen.events;
+	leave_behind(0);
+	bed.hosts[2].feed->routes[7] = 1;
+	bed.blind = 1;
+	assert_int_equal(read_page(bed.hosts[2].feed, &request, &seen, 0), 0);
+	assert_true(seen.events > before);
+	end();
+}
+
+static void a_stop_does_not_end_the_feed_of_a_replica_that_is_behind(void **state)
+{
+	(void)state;
+	static const uint32_t held[HOSTS] = {ALL, 0, 0, 0};
+	begin(held);
+	Troupe__ReadFeed request = TROUPE__READ_FEED__INIT;
+	struct seen seen = read_all(bed.hosts[0].feed, &request);
+	struct ask ask;
+	leave_behind(0);
+	request.position = seen.position;
+	send_ask(&ask, bed.hosts[0].feed, &request, 0);
+	while (!waits(0)) {
+		sched_yield();
+	}
+	on_worker(stop_desks, NULL);
+	assert_int_equal(wait_ask(&ask), TROUPE__CODE__CODE_UNAVAILABLE);
+	end_ask(&ask);
+	end();
 }
 
 static void who_waits_has_one_poll_at_each_node(void **state)
@@ -651,6 +690,8 @@ int main(void)
 		cmocka_unit_test(a_replica_that_is_behind_does_not_end_the_feed),
 		cmocka_unit_test(
 			a_replica_that_is_behind_looks_for_a_leader_and_then_gives_what_it_has),
+		cmocka_unit_test(a_part_that_is_behind_looks_for_a_leader),
+		cmocka_unit_test(a_stop_does_not_end_the_feed_of_a_replica_that_is_behind),
 		cmocka_unit_test(who_waits_has_one_poll_at_each_node),
 		cmocka_unit_test(a_new_process_does_not_ask_under_the_ids_of_the_last),
 	};
