@@ -2,11 +2,11 @@
 # CHAOS_SECONDS: how long the cluster is under faults (1800). CHAOS_ROUNDS="--rounds 20" and the like go
 # to the single runs; each prints its seed.
 CHAOS_RUNS := kill powercut damage upgrade calc_cluster grow failover zones cluster workers together everything
-CHAOS_PY   := PYTHONDONTWRITEBYTECODE=1 python3 tests/chaos
+CHAOS_PY   := PYTHONDONTWRITEBYTECODE=1 $(PYTHON) tests/chaos
 .PHONY: chaos $(CHAOS_RUNS:%=chaos-%)
 chaos:
 	$(Q)$(MAKE) --no-print-directory V=release tools typescript
-	$(Q)EFFECTS_LONG=1 python3 tests/integration/effects.py
+	$(Q)EFFECTS_LONG=1 $(PYTHON) tests/integration/effects.py
 	$(Q)$(CHAOS_PY)/all.py
 $(CHAOS_RUNS:%=chaos-%): chaos-%:
 	$(Q)$(MAKE) --no-print-directory V=release tools typescript
@@ -16,4 +16,4 @@ $(CHAOS_RUNS:%=chaos-%): chaos-%:
 .PHONY: conformance
 conformance:
 	$(Q)$(MAKE) --no-print-directory V=release all typescript
-	$(Q)PYTHONDONTWRITEBYTECODE=1 python3 tests/conformance/run.py $(CONFORMANCE)
+	$(Q)PYTHONDONTWRITEBYTECODE=1 $(PYTHON) tests/conformance/run.py $(CONFORMANCE)

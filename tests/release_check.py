@@ -10,6 +10,7 @@ import argparse
 import json
 import os
 import re
+import shlex
 import subprocess
 import sys
 import time
@@ -19,6 +20,8 @@ from typing import TypedDict
 
 from runner import processes
 
+# The python3 on the PATH may be a version manager's, which lacks Debian's modules.
+PYTHON = shlex.quote(sys.executable)
 OLD = "build/release-check/0.14.0"
 # Each commit gets seeds of its own. Those from 2^40 on have all kinds of faults.
 SEEDS = '-k -j "$(nproc)" -s $((0x1$(git rev-parse HEAD | cut -c1-10)))'
@@ -33,14 +36,14 @@ CHECKS = {
     "lint": 'make -j"$(nproc)" lint',
     "conformance": "make conformance",
     "conformance-java": "make conformance-java",
-    "runbook": "make tools && RUNBOOK_ALL=1 python3 tests/integration/runbook.py",
-    "damage": "make tools && python3 tests/integration/damage_table.py --all",
-    "memory": "make tools && ROOM_SECONDS=60 ROOM_ENTITIES=1000000 python3 tests/integration/room.py",
+    "runbook": f"make tools && RUNBOOK_ALL=1 {PYTHON} tests/integration/runbook.py",
+    "damage": f"make tools && {PYTHON} tests/integration/damage_table.py --all",
+    "memory": f"make tools && ROOM_SECONDS=60 ROOM_ENTITIES=1000000 {PYTHON} tests/integration/room.py",
     "upgrade": f'mkdir -p {OLD} && git archive 199b906e | tar -x -C {OLD} && make -j"$(nproc)" -C {OLD} && '
-               f"make tools && python3 tests/interop/rolling_upgrade.py {OLD}/build/release/cmd/trouped/trouped",
+               f"make tools && {PYTHON} tests/interop/rolling_upgrade.py {OLD}/build/release/cmd/trouped/trouped",
     "downloads": 'make -j"$(nproc)" test-dist',
     "packages": 'make -j"$(nproc)" test-packages',
-    "first-run": "sh packaging/deps.sh packages && python3 tests/packages/first_run.py",
+    "first-run": f"sh packaging/deps.sh packages && {PYTHON} tests/packages/first_run.py",
     **{f"interop-{name}": f"make interop-{name}"
        for name in ("metrics", "kafka", "history", "bucket", "oidc", "helm", "webhooks", "jvm", "sdks")},
     "openapi-clients": "make interop-clients",
@@ -54,8 +57,8 @@ CHECKS = {
     "sim-nights": f"{CLUSTERSIM} nights -n 100 {SEEDS}",
     **{f"sim-{world or 'clusters'}": f"{CLUSTERSIM} {world} -n 20000 {SEEDS}"
        for world in ("", "sweeps", "disasters", "together", "runs")},
-    "effects": "make tools typescript && EFFECTS_LONG=1 python3 tests/integration/effects.py",
-    **{f"chaos-{name}": f"make tools typescript && python3 tests/chaos/all.py {programs}"
+    "effects": f"make tools typescript && EFFECTS_LONG=1 {PYTHON} tests/integration/effects.py",
+    **{f"chaos-{name}": f"make tools typescript && {PYTHON} tests/chaos/all.py {programs}"
        for name, programs in CHAOS.items()}}
 SKIPPED = re.compile(r"^\S.*: skipped\b.*|^.*\bskipped=[1-9].*|^.*\bSKIPPED\b.*", re.M)
 
