@@ -518,13 +518,26 @@ class Storm:
 					return
 			yield .02
 
+	def has_replicas(self, status, n):
+		"""move() pins groups to their copysets, which can leave none for a new node. So while the node has
+		none and nothing moves, this releases the pins."""
+		row = status.row(n)
+		if row and row["replicas"] == 0 and not status.moving():
+			try:
+				for group in status.groups:
+					if group["pinned"]:
+						self.cluster.admin("Move", {"shard": group["shard"], "node": 0}, timeout=2.0)
+			except OSError:
+				pass  # The next poll tries again.
+		return row and row["replicas"] > 0
+
 	def join_and_drain(self, n):
 		"""A new node joins; later one of all, maybe it, is drained, leaves and is wiped."""
 		yield from self.start(n)
 		n.member = True
 		if self.rnd.random() < .6:
 			yield from self.kill_coordinator_in_rebalance()
-		yield from self.until(lambda s: s.row(n) and s.row(n)["replicas"] > 0, "given replicas")
+		yield from self.until(lambda s: self.has_replicas(s, n), "given replicas")
 		self.count("node joined")
 		yield self.rnd.random() * 3
 		while True:
