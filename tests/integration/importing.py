@@ -13,6 +13,7 @@ import sys
 import tempfile
 import time
 import unittest
+import urllib.request
 from dataclasses import dataclass, make_dataclass
 from datetime import datetime, timezone
 from typing import Literal
@@ -493,16 +494,29 @@ class InACluster(cluster.ClusterTest):
         self.assertEqual(without(kept(self.call("feed").lines), "version"), kept(events))
         self.check()
 
+    def restart_behind(self, node, prefix, wait=True):
+        """Imports 20,000 events while the node is down."""
+        node.kill9()
+        path = os.path.join(self.directory, "events")
+        with open(path, "w") as file:
+            file.write(as_json(each for n in range(40) for each in account(f"{prefix}-{n}", 500)))
+        self.call("import", path)
+        node.start(wait=wait)
+
     def test_an_export_is_whole_at_a_node_that_is_catching_up(self):
         node = self.start(3)[0]
-        path = os.path.join(self.directory, "events")
         for round in 1, 2:
-            node.kill9()
-            with open(path, "w") as file:
-                file.write(as_json(each for n in range(40) for each in account(f"a{round}-{n}", 500)))
-            self.call("import", path)
-            node.start(wait=round == 1)
-            self.assertEqual(self.call("feed", url=node.url).out.count("\n"), round * 40 * 500)
+            self.restart_behind(node, f"a{round}", wait=round == 1)
+            self.assertEqual(self.call("feed", url=node.url).out.count("\n"), round * 20000)
+
+    def test_a_stream_has_all_events_when_it_says_that_it_has_caught_up(self):
+        node = self.start(3)[0]
+        self.restart_behind(node, "a")
+        request = urllib.request.Request("http://%s:%d/v1/feed?position=" % node.http,
+                                         headers={"Accept": "text/event-stream"})
+        with urllib.request.urlopen(request, timeout=60) as stream:
+            lines = itertools.takewhile(lambda line: not line.startswith(b": caught up"), stream)
+            self.assertEqual(sum(line.startswith(b"data:") for line in lines), 20000)
 
 
 class OnDisk(unittest.TestCase):
