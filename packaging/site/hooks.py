@@ -7,6 +7,7 @@ import os
 import re
 import shutil
 import sys
+from collections import Counter
 from pathlib import Path
 from typing import Any
 
@@ -74,7 +75,9 @@ def on_post_page(output: str, page: Any, config: Any) -> str:
 
 def read_keywords() -> dict[str, str]:
     lines = Path(__file__).with_name("keywords.txt").read_text().splitlines()
-    pairs = (line.split(": ", 1) for line in lines if not line.startswith("#"))
+    pairs = [line.split(": ", 1) for line in lines if not line.startswith("#")]
+    if repeated := [section for section, count in Counter(section for section, _ in pairs).items() if count > 1]:
+        raise SystemExit("packaging/site/keywords.txt has several lines for: " + ", ".join(repeated))
     return {section.replace("#", ".html#"): words for section, words in pairs}
 
 
