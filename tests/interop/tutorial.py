@@ -23,10 +23,17 @@ def supply_download(reader: Reader, sdk: str, name: str) -> None:
     reader.type(f"export PATH=$PATH:{quote(programs)} TROUPED={quote(os.path.abspath(trouped()))}")
 
 
+def reserve_address(reader: Reader) -> str:
+    """Keeps a port until the test ends, also while no node listens there. Node.reserve_port explains how."""
+    holder = reader.test.enterContext(socket.socket())
+    holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+    holder.bind(("127.0.0.1", 0))
+    return f"127.0.0.1:{holder.getsockname()[1]}"
+
+
 def type_pages(reader: Reader, language: str, adapt: Callable[[str], str] = lambda line: line) -> None:
     """Saves the files of both pages in ~/app, and types their commands. `adapt` returns what to type for a line."""
-    with socket.create_server(("127.0.0.1", 0)) as one, socket.create_server(("127.0.0.1", 0)) as other:
-        rpc, http = (f"127.0.0.1:{server.getsockname()[1]}" for server in (one, other))
+    rpc, http = reserve_address(reader), reserve_address(reader)
     ports = f"--rpc tcp://{rpc} --http {http}"
     reader.do(Command(None, f"mkdir ~/app && cd ~/app && export TROUPE_URL=tcp://{rpc}"))
 
@@ -38,7 +45,8 @@ def type_pages(reader: Reader, language: str, adapt: Callable[[str], str] = lamb
                 file.write_text(content)
             for command in commands(content) if kind in ("sh", "console") else []:
                 text = adapt(command.text).replace("127.0.0.1:7480", http)
-                command.text = re.sub(r"^trouped ", f"trouped {ports} ", text)
+                # The default of --cluster is the port after `rpc`, which an outgoing connection may have.
+                command.text = re.sub(r"^trouped ", f"trouped {ports} --cluster tcp://127.0.0.1:0 ", text)
                 is_dev = text.startswith("troupe dev ")
                 if is_dev:
                     command.text = text.removesuffix("&") + f"-- {ports} > ~/dev.log 2>&1 &"
@@ -46,6 +54,11 @@ def type_pages(reader: Reader, language: str, adapt: Callable[[str], str] = lamb
                 if is_dev:  # The reader waits until the worker has connected.
                     reader.do(Command(None, "until troupe types --json | grep -q counter; do sleep .05; done"))
 
-    type_page("docs/quickstart.md")
-    reader.type("kill $!; wait $!")
-    type_page("docs/tutorial.md")
+    try:
+        type_page("docs/quickstart.md")
+        reader.type("kill $!; wait $!")
+        type_page("docs/tutorial.md")
+    except AssertionError as error:  # The pages send the output of the node and the worker to files.
+        for log in [*Path(reader.home).glob("dev.log"), *Path(reader.home).glob("app/*.log")]:
+            error.add_note(f"{log.name}:\n{log.read_text(errors='replace')[-2000:]}")
+        raise
