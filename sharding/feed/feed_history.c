@@ -113,10 +113,16 @@ void sh_feed_mark(struct sh_feed_request *request)
 			continue;
 		}
 		switch (sh_history_mark(history, i, request->position[i], &mark)) {
-		/* This node's log has not reached the offset, so keep the mark from the node that
-		 * has it. */
+		/* This node's log lacks the offset, so the mark of the reader or of another node
+		 * stays. There is none if this node reached the offset and then lost its log. A
+		 * position without that mark would hide a later restore from the reader. */
 		case SH_HISTORY_AHEAD:
-			sh_feed_set_mark(request, i, sh_feed_mark_at(request, i));
+			if (request->marked_at[i] != request->position[i]) {
+				request->call->out.retry_after_ms = 100;
+				sh_feed_fail(request, TROUPE__CODE__CODE_UNAVAILABLE,
+					"shard %u has left this node during the read; retry", i);
+				return;
+			}
 			break;
 		case SH_HISTORY_UNREAD:
 			sh_history_want(history, &request->mark_read, i, request->position[i]);

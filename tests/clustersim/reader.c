@@ -285,6 +285,18 @@ static void take_missed(struct cs *cs, struct cs_reader *reader, const char *err
 	cs->stats->missed++;
 }
 
+/* Without a mark, a reader would not notice a restore. */
+static void check_marks(struct cs *cs, const struct cs_reader *reader, const char *position)
+{
+	uint64_t offsets[CS_SHARDS] = {0};
+	uint32_t marks[CS_SHARDS] = {0};
+	(void)pr_position_parse_marked(position, offsets, marks, cs->shape.shards);
+	for (uint32_t shard = 0; shard < cs->shape.shards; shard++) {
+		CS_CHECK(cs, offsets[shard] == 0 || marks[shard] != 0,
+			"reader %u IS GIVEN %s, WHICH LACKS A MARK", reader->id, position);
+	}
+}
+
 static void take_page(struct cs *cs, struct cs_reader *reader, const struct page *answer)
 {
 	Troupe__EventPage *page = troupe__event_page__unpack(NULL, answer->size, answer->payload);
@@ -296,6 +308,9 @@ static void take_page(struct cs *cs, struct cs_reader *reader, const struct page
 	CS_TRACE(cs, "reader %u is shown %zu events by n%u%s", reader->id, page->n_events,
 		reader->node, page->more ? ", there are more" : "");
 	check_passed(cs, reader, answer, page);
+	if (cs->is_doomed) {
+		check_marks(cs, reader, page->position);
+	}
 	strcpy(reader->position, page->position);
 	troupe__event_page__free_unpacked(page, NULL);
 	cs->stats->pages++;

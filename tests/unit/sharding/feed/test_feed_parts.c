@@ -616,6 +616,48 @@ static void a_stop_does_not_end_the_feed_of_a_replica_that_is_behind(void **stat
 	end();
 }
 
+/* The long polls end before the feed hears that the shard has gone. */
+static void lose_shard_3_and_stop(void *arg)
+{
+	atomic_store(&bed.hosts[0].committed[3], 0);
+	stop_desks(arg);
+}
+
+static void a_shard_that_leaves_during_a_read_gets_no_position_without_a_mark(void **state)
+{
+	(void)state;
+	static const uint32_t held[HOSTS] = {ALL, ALL, 0, 0};
+	begin(held);
+	Troupe__ReadFeed request = TROUPE__READ_FEED__INIT;
+	request.marked = true;
+	request.tag = (char *)(uintptr_t) "nobody has it";
+	struct seen whole = read_all(bed.hosts[0].feed, &request), seen = {0};
+	const char *const from[] = {"", "end", whole.position};
+	struct ask asks[3];
+	struct sh_feed_stats stats = {0};
+	request.wait_ms = 60000;
+	for (size_t i = 0; i < 3; i++) {
+		request.position = (char *)(uintptr_t)from[i];
+		send_ask(&asks[i], bed.hosts[0].feed, &request, 0);
+	}
+	while (stats.waiting < 3) {
+		sched_yield();
+		sh_feed_stats(bed.hosts[0].feed, &stats);
+	}
+	on_worker(lose_shard_3_and_stop, NULL);
+	for (size_t i = 0; i < 2; i++) {
+		assert_int_equal(wait_ask(&asks[i]), TROUPE__CODE__CODE_UNAVAILABLE);
+		assert_non_null(strstr(asks[i].error, "shard 3 "));
+		end_ask(&asks[i]);
+	}
+	/* A position that has not moved keeps the reader's own mark. */
+	assert_int_equal(wait_ask(&asks[2]), 0);
+	take_page(&seen, &asks[2], 0);
+	assert_string_equal(seen.position, whole.position);
+	end_ask(&asks[2]);
+	end();
+}
+
 static void who_waits_has_one_poll_at_each_node(void **state)
 {
 	(void)state;
@@ -692,6 +734,7 @@ int main(void)
 			a_replica_that_is_behind_looks_for_a_leader_and_then_gives_what_it_has),
 		cmocka_unit_test(a_part_that_is_behind_looks_for_a_leader),
 		cmocka_unit_test(a_stop_does_not_end_the_feed_of_a_replica_that_is_behind),
+		cmocka_unit_test(a_shard_that_leaves_during_a_read_gets_no_position_without_a_mark),
 		cmocka_unit_test(who_waits_has_one_poll_at_each_node),
 		cmocka_unit_test(a_new_process_does_not_ask_under_the_ids_of_the_last),
 	};
