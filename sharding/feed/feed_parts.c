@@ -31,9 +31,9 @@ struct sh_feed_part {
 	struct rt_bytes reader;
 	uint64_t id, node, until_ms;
 	uint64_t shards[SH_BITS];
-	/* Each shard's offset before and after the read. They share an allocation with `marks`. */
+	/* Each shard's offset and history mark before and after the read, in one allocation. */
 	uint64_t *from, *upto;
-	uint32_t *marks;
+	uint32_t *from_marks, *marks;
 	bool waits; /* a long poll: there were no events when it began */
 	/* when this read was sent to the other node, some of its shards had more events to read */
 	bool behind;
@@ -121,9 +121,10 @@ static struct sh_feed_part *part_new(
 	struct sh_feed *feed = request->feed;
 	uint32_t count = feed->options.shard_count;
 	struct sh_feed_part *part = RT_MUST(calloc(1, sizeof(*part)));
-	part->from = RT_MUST(calloc(count, 2 * sizeof(uint64_t) + sizeof(uint32_t)));
+	part->from = RT_MUST(calloc(count, 2 * sizeof(uint64_t) + 2 * sizeof(uint32_t)));
 	part->upto = part->from + count;
-	part->marks = (uint32_t *)(void *)(part->upto + count);
+	part->from_marks = (uint32_t *)(void *)(part->upto + count);
+	part->marks = part->from_marks + count;
 	part->request = request;
 	part->node = node;
 	part->reader = reader_of(request);
@@ -200,11 +201,11 @@ void sh_parts_ask(
 	for (uint32_t i = 0; i < count; i++) {
 		if (sh_bits_has(shards, i)) {
 			part->from[i] = request->position[i];
-			part->marks[i] = sh_feed_mark_at(request, i);
+			part->from_marks[i] = sh_feed_mark_at(request, i);
 		}
 	}
 	pr_position_print_marked(
-		part->from, request->marks == NULL ? NULL : part->marks, count, position);
+		part->from, request->marks == NULL ? NULL : part->from_marks, count, position);
 	if (sh_bits_overlap(shards, remote->at_end)) {
 		snprintf(position, PR_POSITION_MAX(count), "end");
 	}
@@ -258,6 +259,19 @@ static bool stands_there(const struct sh_feed_request *request, const struct sh_
 	return i == count;
 }
 
+/* The other node checks the marks that the part was sent with. A request with other marks may be
+ * from another history, even at the same offsets. */
+static bool has_same_marks(const struct sh_feed_request *request, const struct sh_feed_part *part)
+{
+	uint32_t count = request->feed->options.shard_count;
+	uint32_t i = 0;
+	while (i < count && (!sh_bits_has(part->shards, i) ||
+				    sh_feed_mark_at(request, i) == part->from_marks[i])) {
+		i++;
+	}
+	return i == count;
+}
+
 static bool feed_parts_fits(const struct sh_feed_request *request, const struct sh_feed_part *part)
 {
 	const struct sh_feed_remote *remote = request->remote;
@@ -267,7 +281,8 @@ static bool feed_parts_fits(const struct sh_feed_request *request, const struct 
 			return false;
 		}
 	}
-	return rt_bytes_equal(part->reader, remote->reader) && stands_there(request, part);
+	return rt_bytes_equal(part->reader, remote->reader) && stands_there(request, part) &&
+	       has_same_marks(request, part);
 }
 
 void sh_parts_adopt(struct sh_feed_request *request)

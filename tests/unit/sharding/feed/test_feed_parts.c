@@ -665,6 +665,7 @@ static void who_waits_has_one_poll_at_each_node(void **state)
 	begin(held);
 	Troupe__ReadFeed request = TROUPE__READ_FEED__INIT;
 	struct sh_feed *feed = bed.hosts[0].feed;
+	request.marked = true;
 	struct seen seen = read_all(feed, &request);
 	uint32_t asked = 0;
 	request.wait_ms = 60000;
@@ -707,6 +708,37 @@ static void who_waits_has_one_poll_at_each_node(void **state)
 	end();
 }
 
+static void a_reader_of_another_past_does_not_get_the_part_of_another_reader(void **state)
+{
+	(void)state;
+	static const uint32_t held[HOSTS] = {0x0f, 0xf0, 0, 0};
+	begin(held);
+	Troupe__ReadFeed request = TROUPE__READ_FEED__INIT;
+	struct sh_feed *feed = bed.hosts[0].feed;
+	request.marked = true;
+	struct seen seen = read_all(feed, &request);
+	struct ask ask;
+	request.wait_ms = 60000;
+	request.position = seen.position;
+	send_ask(&ask, feed, &request, 0);
+	while (!waits(0) || !waits(1)) {
+		sched_yield();
+	}
+	deposit(path_in(0)); /* The request ends, and leaves its long poll at the other host. */
+	on_worker(look, NULL);
+	assert_int_equal(wait_ask(&ask), 0);
+	end_ask(&ask);
+
+	uint64_t at[SHARDS];
+	uint32_t marks[SHARDS];
+	assert_true(pr_position_parse_marked(seen.position, at, marks, SHARDS));
+	marks[6] = marks[6] == 1 ? 2 : 1;
+	pr_position_print_marked(at, marks, SHARDS, seen.position);
+	request.wait_ms = 0;
+	assert_int_equal(read_page(feed, &request, &seen, 0), TROUPE__CODE__CODE_GONE);
+	end();
+}
+
 /* The first and the last feed stand for one node before and after a restart. */
 static void a_new_process_does_not_ask_under_the_ids_of_the_last(void **state)
 {
@@ -736,6 +768,7 @@ int main(void)
 		cmocka_unit_test(a_stop_does_not_end_the_feed_of_a_replica_that_is_behind),
 		cmocka_unit_test(a_shard_that_leaves_during_a_read_gets_no_position_without_a_mark),
 		cmocka_unit_test(who_waits_has_one_poll_at_each_node),
+		cmocka_unit_test(a_reader_of_another_past_does_not_get_the_part_of_another_reader),
 		cmocka_unit_test(a_new_process_does_not_ask_under_the_ids_of_the_last),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
