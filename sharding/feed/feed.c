@@ -403,6 +403,7 @@ static const char *feed_read_request(struct sh_feed_request *request)
 	if (wrong == NULL) {
 		wrong = feed_read_position(request, in->position);
 	}
+	/* The offsets for "end" are this node's own, so their marks are still to be found. */
 	if (request->marks != NULL && strcmp(in->position, "end") != 0) {
 		memcpy(request->marked_at, request->position,
 			feed->options.shard_count * sizeof(uint64_t));
