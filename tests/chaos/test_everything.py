@@ -37,7 +37,8 @@ class Once(Steps):
         self.pause_outlet()
         self.note(0)
         self.wait("the outlet had read ahead", lambda: self.listed("hook").get("lag_events"))
-        self.erase(0)
+        self.wait("the saga had saved its position",
+                  lambda: self.erase(0) or "process manager payments has not handled" not in self.erasure.err)
         self.assertEqual(len(self.erased), 1, self.erasure.err)
         self.finish()
 

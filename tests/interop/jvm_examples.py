@@ -133,9 +133,14 @@ class Examples(unittest.TestCase):
         self.kill_and_deploy()
         post(self.http + "/v1/wallet/ann/Book", {"cents": 1, "note": "secret"})
         self.assertIn("secret", self.cli("events", "wallet/ann"))
-        # It exits with 1, because the projection does not handle erasures.
-        erasure = subprocess.run([troupe(), "erase", "wallet/ann", "--why", "asked"],
-                                 env=self.env, capture_output=True, text=True)
+
+        def erase():
+            """It exits with 1 in any case, because the projection does not handle erasures."""
+            result = subprocess.run([troupe(), "erase", "wallet/ann", "--why", "asked"],
+                                    env=self.env, capture_output=True, text=True)
+            return "process manager farewell has not handled" not in result.stderr and result
+
+        erasure = until(self, erase, PATIENCE)
         self.assertRegex(self.cli("events", "wallet/ann"), r"Booked(?!.*secret).*note", (erasure, self.node.log()))
 
 
