@@ -116,7 +116,8 @@ class Examples(unittest.TestCase):
 
     def test_spring(self):
         self.build("spring", "src/main/java/bank/Audit.java", "src/main/java/bank/Ledger.java")
-        self.words = ["-jar", "bank-1.jar", "--logging.level.root=warn", "--spring.main.banner-mode=off"]
+        self.words = ["-jar", "bank-1.jar", "--logging.level.root=warn", "--spring.main.banner-mode=off",
+                      "--management.endpoint.health.show-details=always", f"--logging.file.name={self.folder}/log"]
         self.kill_and_deploy()
         self.assertEqual(int(self.sql("SELECT sum(cents) FROM balance")), 10 * self.booked)
         url = f"http://127.0.0.1:{self.port}/wallets/audited?cents="
@@ -125,6 +126,9 @@ class Examples(unittest.TestCase):
         self.until(lambda: self.sql("SELECT 1 FROM audit WHERE cents = 4"))
         self.assertEqual(self.sql("SELECT sum(cents) FROM audit"), "4")
         self.assertIn("has rolled back", self.cli("projection", "parked", "audit"))
+        with urllib.request.urlopen(f"http://127.0.0.1:{self.port}/actuator/health/troupe") as response:
+            self.assertEqual(json.load(response), {"status": "UP", "details": {"worker": "serving"}})
+        self.assertIn("the ids of bank.Audit$Cached will collide", (self.folder / "log").read_text())
 
     def test_kotlin(self):
         self.build("kotlin", "src/test/kotlin/TypesTest.kt", "src/main/kotlin/Bank.kt", "dependency:copy-dependencies")

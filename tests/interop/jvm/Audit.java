@@ -5,6 +5,9 @@ import io.troupe.On;
 import io.troupe.Projection;
 import io.troupe.Sql;
 import io.troupe.Stored;
+import jakarta.persistence.Entity;
+import jakarta.persistence.GeneratedValue;
+import jakarta.persistence.Id;
 import org.springframework.beans.factory.annotation.Autowired;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.stereotype.Component;
@@ -15,8 +18,17 @@ import org.springframework.transaction.interceptor.TransactionAspectSupport;
 /** A proxied bean that asks for a transaction of its own, and fails in two ways after it has written. */
 @Component
 @Follows(Wallet.class)
-@Projection(value = "audit", setup = "CREATE TABLE audit (cents BIGINT)", parks = true)
+@Projection(value = "audit", parks = true,
+        setup = {"CREATE TABLE audit (cents BIGINT)", "CREATE SEQUENCE cached_seq INCREMENT BY 50"})
 class Audit {
+    /** The start must warn of its ids. */
+    @Entity(name = "cached")
+    static class Cached {
+        @Id
+        @GeneratedValue
+        long id;
+    }
+
     @Autowired
     JdbcTemplate jdbc;
 

@@ -11,10 +11,12 @@ import org.springframework.boot.context.properties.EnableConfigurationProperties
 import org.springframework.context.ConfigurableApplicationContext;
 import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Configuration;
+import org.springframework.context.annotation.Import;
 
 /** Provides a {@link Client} and {@link Projections}, and runs a worker for the application's parts. */
 @AutoConfiguration
 @EnableConfigurationProperties(TroupeProperties.class)
+@Import(Boot4Actuator.class)
 public class TroupeAutoConfiguration {
     @Bean
     static ConnectionLender troupeConnectionLender() {
@@ -38,6 +40,7 @@ public class TroupeAutoConfiguration {
         return new WorkerLifecycle(context, properties, projections);
     }
 
+    /** The health indicator for Spring Boot 3. */
     @Configuration(proxyBeanMethods = false)
     @ConditionalOnClass(ConditionalOnEnabledHealthIndicator.class)
     static class Actuator {
