@@ -11,7 +11,7 @@ TOOLS := $(CURDIR)/$(INTEROP)/tools
 WITH_TOOLS = PATH="$$PATH:$(TOOLS)/bin"
 .PHONY: interop-tools
 interop-tools:
-	$(Q)$(call conda,$(TOOLS),kubernetes-helm docker-compose gradle openjdk=17 nodejs=22 python=3.14)
+	$(Q)$(call conda,$(TOOLS),kubernetes-helm docker-compose gradle openjdk=25)
 
 .PHONY: interop interop-sdks
 interop: $(addprefix interop-,metrics kafka history bucket oidc helm webhooks jvm sdks)
@@ -21,12 +21,12 @@ interop-sdks: sdk interop-tools
 	$(Q)$(INTEROP)/venv/bin/pip install --quiet --disable-pip-version-check pynng==0.9.0
 	$(Q)if command -v go > /dev/null; then \
 	  (cd tests/interop/mangos && $(GO_ENV) go build -o $(CURDIR)/$(INTEROP)/mangos .); \
-	else echo "mangos: skipped, no Go compiler (golang-go)"; rm -f $(INTEROP)/mangos; fi
+	else echo "mangos: skipped, no Go compiler"; rm -f $(INTEROP)/mangos; fi
 	$(Q)python3 tests/interop/run.py "$(INTEROP)/venv/bin/python tests/interop/pynng_client.py" \
 	  $(if $(shell command -v go),"$(INTEROP)/mangos")
 	$(Q)python3 tests/interop/python.py
-	$(Q)$(WITH_TOOLS) python3 tests/interop/python_types.py
-	$(Q)NEWER_NODE=$(or $(NEWER_NODE),$(wildcard $(TOOLS)/bin/node),node) python3 tests/interop/typescript.py
+	$(Q)python3 tests/interop/python_types.py
+	$(Q)python3 tests/interop/typescript.py
 	$(Q)python3 tests/interop/develop.py
 	$(Q)$(MAKE) --no-print-directory typescript
 	$(Q)python3 tests/interop/typescript_schemas.py
@@ -76,7 +76,7 @@ interop-history:
 	$(Q)if command -v go > /dev/null; then \
 	  (cd tests/interop/porcupine && $(GO_ENV) go build -o $(CURDIR)/$(INTEROP)/porcupine .) && \
 	  $(PYTHON) tests/interop/linearizable.py $(INTEROP)/porcupine --seconds $(or $(HISTORY_SECONDS),120); \
-	else echo "porcupine: skipped, no Go compiler (golang-go)"; fi
+	else echo "porcupine: skipped, no Go compiler"; fi
 
 # The metrics, the alerts and the dashboard with the tools of Prometheus and the types of Grafana. Debian's packages
 # are unpacked, not installed: that would start a server.
@@ -129,7 +129,7 @@ interop-clients:
 	$(Q)[ -x $(CLIENTS)/venv/bin/python ] || python3 -m venv $(CLIENTS)/venv
 	$(Q)$(CLIENTS)/venv/bin/pip install --quiet --disable-pip-version-check openapi-python-client==0.29.1
 	$(Q)cd $(CLIENTS)/npm && echo '{"type":"module"}' > package.json && npm install --silent --no-audit --no-fund \
-	  openapi-typescript@7.13.0 openapi-fetch@0.17.0 typescript@5 @types/node@20
+	  openapi-typescript@7.13.0 openapi-fetch@0.17.0 typescript@5 @types/node@26
 	$(Q)[ -f $(CLIENTS)/openapi-generator-cli.jar ] || mvn -q dependency:copy -Dmdep.stripVersion=true \
 	  -Dartifact=org.openapitools:openapi-generator-cli:7.6.0 -DoutputDirectory=$(CURDIR)/$(CLIENTS)
 	$(Q)python3 tests/interop/clients.py $(CLIENTS)

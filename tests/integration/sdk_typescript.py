@@ -23,21 +23,21 @@ def setUpModule() -> None:
     subprocess.run(["make", "-s", "-C", ROOT, "typescript"], check=True)
 
 
-def run_file(path: str, program: str = "node", **settings: str) -> None:
+def run_file(path: str, **settings: str) -> None:
     with tempfile.TemporaryDirectory(prefix="troupe-test-") as folder:
-        done = subprocess.run([program, "--test-reporter=tap", path], cwd=folder, text=True, capture_output=True,
+        done = subprocess.run(["node", "--test-reporter=tap", path], cwd=folder, text=True, capture_output=True,
                               env={**os.environ, "TROUPE": os.path.abspath(troupe()), "TROUPE_STRICT": "1", **settings},
                               timeout=300)
     if done.returncode != 0 or "\nok 1 " not in done.stdout:
         raise AssertionError(done.stdout + done.stderr)
 
 
-def run_with_node(path: str, program: str = "node", **settings: str) -> None:
+def run_with_node(path: str, **settings: str) -> None:
     checks = "no" if path.endswith("/worker.test.js") else "yes"  # That file counts the calls of evolve.
     with tempfile.TemporaryDirectory(prefix="troupe-test-") as folder:
         with Node(args=["--shards", "4", "--roles", "write,view,effects", "--effects-allow", "127.0.0.1:*",
                         "--rpc", f"ipc://{folder}/node", "--check-states", checks]) as node:
-            run_file(path, program, TROUPE_URL=node.url, NODE_SOCKET=f"{folder}/node",
+            run_file(path, TROUPE_URL=node.url, NODE_SOCKET=f"{folder}/node",
                      NODE_HTTP="http://%s:%d" % node.http, **settings)
 
 

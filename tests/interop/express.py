@@ -18,7 +18,7 @@ from pathlib import Path
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "integration"))
 from browser import Browser  # noqa: E402
 from node import ROOT, Node, trouped  # noqa: E402
-from typescript import INSTALL, compile_driver, do  # noqa: E402
+from typescript import INSTALL, do  # noqa: E402
 
 VERSION = json.loads(Path(ROOT, "sdk/typescript/package.json").read_text())["version"]
 
@@ -32,7 +32,6 @@ class Express(unittest.TestCase):
         shutil.copytree(f"{ROOT}/docs/examples/express", cls.project, dirs_exist_ok=True)
         tarball = os.environ.get("TARBALL", f"{ROOT}/build/sdk/troupe-{VERSION}.tgz")
         do(cls.project, *INSTALL, "--ignore-scripts", os.path.abspath(tarball))
-        compile_driver(cls.project)
         do(cls.project, "npm", "run", "build")
 
     def test_its_own_tests(self) -> None:

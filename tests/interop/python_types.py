@@ -18,7 +18,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 TESTS = ROOT / "sdk/python/tests"
-VERSIONS = [f"3.{minor}" for minor in range(9, 15)]
+VERSIONS = [f"3.{minor}" for minor in range(9, 16)]
 WITHOUT_NODE = [path.stem for path in sorted(TESTS.glob("test_*.py"))
                 if not re.search(r"^(from|import) (bed|node|projected)\b|TestNode", path.read_text(), re.M)]
 

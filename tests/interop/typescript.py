@@ -1,8 +1,7 @@
 #!/usr/bin/env python3
 """The TypeScript package as users get it, in empty folders outside of the checkout. Needs the npm registry.
 
-docs/quickstart.md and docs/tutorial.md are typed as printed, with the node on free ports. better-sqlite3 is compiled
-once, into build/interop. node:sqlite needs Node.js 22.13: NEWER_NODE names one if `node` is older.
+docs/quickstart.md and docs/tutorial.md are typed as printed, with the node on free ports. It needs Node.js 26.
 """
 import contextlib
 import os
@@ -31,20 +30,6 @@ def do(folder: Path, *words: str, **settings: str) -> str:
     return done.stdout.strip()
 
 
-def compile_driver(project: Path) -> None:
-    """From its source and the headers beside `node`: its install script would download from elsewhere."""
-    version = do(project, "node", "-p", "require('better-sqlite3/package.json').version + '-' + process.version")
-    kept = Path(ROOT, f"build/interop/better-sqlite3-{version}.node")
-    built = project / "node_modules/better-sqlite3/build/Release/better_sqlite3.node"
-    if not kept.exists():
-        prefix = Path(do(project, "node", "-p", "process.execPath")).parents[1]
-        do(built.parents[2], "npm", "run", "build-release", "--", f"--nodedir={prefix}", CFLAGS="-O0", CXXFLAGS="-O0")
-        kept.parent.mkdir(parents=True, exist_ok=True)
-        shutil.copy(built, kept)
-    built.parent.mkdir(parents=True, exist_ok=True)
-    shutil.copy(kept, built)
-
-
 class Installed(unittest.TestCase):
     def setUp(self) -> None:
         self.home = Path(self.enterContext(tempfile.TemporaryDirectory(prefix="troupe-test-")))
@@ -57,15 +42,7 @@ class Installed(unittest.TestCase):
         kept |= {"npm_config_update_notifier": "false"}
         reader.type("export " + " ".join(quote(f"{name}={value}") for name, value in kept.items()))
         supply_download(reader, "*.tgz", "troupe-{version}-linux-{machine}.npm.tgz")
-
-        def adapt(line: str) -> str:
-            if not line.startswith("npm install better-sqlite3"):
-                return line
-            reader.do(Command(None, line + " --ignore-scripts"))
-            compile_driver(self.home / "app")
-            return "true"
-
-        type_pages(reader, "TypeScript", adapt)
+        type_pages(reader, "TypeScript")
         reader.do(Command(None, "tsc && sed -i 's/Paid: ({ guest }/Paid: ({ geust }/' seats.ts"))
         self.assertIn("Property 'geust' does not exist", "".join(reader.type("tsc --pretty false")[1]))
         reader.finish()
@@ -74,7 +51,7 @@ class Installed(unittest.TestCase):
         (self.home / "package.json").write_text('{"type": "module"}')
         do(self.home, "env", "TROUPE_BUILD_NODE=0", *INSTALL, f"git+{Path(ROOT).as_uri()}")
         self.assertEqual([path.name for path in self.home.glob("node_modules/[!.]*")], ["troupe"])
-        do(self.home, *INSTALL, "typescript", "@types/node@20", "tsx")
+        do(self.home, *INSTALL, "typescript", "@types/node", "tsx")
         for _, content, name in Page("docs/tutorial.md", language="TypeScript").blocks:
             if name:
                 (self.home / name).write_text(content)
@@ -95,7 +72,6 @@ class Installed(unittest.TestCase):
         do(self.home, "make", "sdk-typescript")
         shop = self.home / "docs/shop/typescript"
         do(shop, *INSTALL, "--ignore-scripts")
-        compile_driver(shop)
         self.assertIn("pass 5", do(shop, "npm", "test"))
         self.assertEqual(do(self.home, "git", "status", "--short"), "")
 
@@ -128,14 +104,10 @@ class WithRealTools(unittest.TestCase):
         run_with_node(f"{self.project}/test/tracing.test.js")
 
     def test_better_sqlite3(self) -> None:
-        compile_driver(self.project)
         run_with_node(f"{self.project}/test/projection.test.js")
 
     def test_node_sqlite(self) -> None:
-        program = os.environ.get("NEWER_NODE", "node")
-        if subprocess.run([program, "-e", "require('node:sqlite')"], capture_output=True).returncode != 0:
-            self.skipTest("this Node.js has no node:sqlite; set NEWER_NODE")
-        run_with_node(f"{self.project}/test/projection.test.js", program, DRIVER="node:sqlite")
+        run_with_node(f"{self.project}/test/projection.test.js", DRIVER="node:sqlite")
 
     def test_pg(self) -> None:
         with Postgres(durable=False) as server:

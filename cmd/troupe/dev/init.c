@@ -79,8 +79,8 @@ static enum tr_exit init_package(json_t *package)
 		json_pack("{ss ss}", "test", "node --import tsx --test counter.test.ts", "check",
 			"tsc"));
 	init_complete(package, "devDependencies",
-		json_pack("{ss ss ss}", "@types/node", "^20.19.0", "tsx", "^4.20.0", "typescript",
-			"^5.9.0"));
+		json_pack("{ss ss ss}", "@types/node", "^26.6.0", "tsx", "^4.23.0", "typescript",
+			"^7.1.0"));
 	FILE *file = fopen("package.json", "we");
 	const bool written = file != NULL && json_dumpf(package, file, JSON_INDENT(2)) == 0 &&
 			     fputc('\n', file) != EOF;
