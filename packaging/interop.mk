@@ -57,7 +57,7 @@ interop-bucket:
 interop-oidc:
 	$(Q)$(MAKE) --no-print-directory V=release all typescript
 	$(Q)mkdir -p $(INTEROP)/oidc && cd $(INTEROP)/oidc && echo '{}' > package.json && \
-	  npm install --silent --no-audit --no-fund --ignore-scripts oidc-provider@8.8.1
+	  npm install --silent --no-audit --no-fund --ignore-scripts oidc-provider@9.17.0
 	$(Q)$(PYTHON) tests/interop/oidc.py
 
 # The chart at a real API server. KUBERNETES=prefix has helm, kubectl, kube-apiserver and etcd in its bin.
@@ -89,7 +89,7 @@ interop-metrics:
 	  apt-get -qq download prometheus python3-prometheus-client python3-decorator && \
 	  for deb in *.deb; do dpkg -x $$deb debian || exit 1; done && touch unpacked; }; }
 	$(Q)cd $(METRICS)/npm && echo '{}' > package.json && npm install --silent --no-audit --no-fund --ignore-scripts \
-	  @grafana/schema@13.2.3 typescript@5
+	  @grafana/schema@13.2.3 typescript@7
 	$(Q)TOOLS=$(METRICS) $(PYTHON) tests/interop/prometheus.py
 
 # Outlets and inlets against a Kafka broker from Maven. Kafka 4 accepts SCRAM only from a newer librdkafka than Debian 12 has, so
@@ -114,9 +114,9 @@ interop-kafka:
 interop-webhooks:
 	$(Q)$(MAKE) --no-print-directory V=release trouped troupe
 	$(Q)[ -x $(INTEROP)/venv/bin/python ] || python3 -m venv $(INTEROP)/venv
-	$(Q)$(INTEROP)/venv/bin/pip install --quiet --disable-pip-version-check cloudevents==2.2.0 standardwebhooks==1.0.0
+	$(Q)$(INTEROP)/venv/bin/pip install --quiet --disable-pip-version-check cloudevents==2.2.0 standardwebhooks==1.4.2
 	$(Q)mkdir -p $(INTEROP)/webhooks && cd $(INTEROP)/webhooks && echo '{}' > package.json && \
-	  npm install --silent --no-audit --no-fund --ignore-scripts cloudevents@10 standardwebhooks@1 stripe@18 \
+	  npm install --silent --no-audit --no-fund --ignore-scripts cloudevents@10 standardwebhooks@1 stripe@23 \
 	    @octokit/webhooks-methods@6
 	$(Q)$(INTEROP)/venv/bin/python tests/interop/webhook_sdks.py
 
@@ -131,5 +131,5 @@ interop-clients:
 	$(Q)cd $(CLIENTS)/npm && echo '{"type":"module"}' > package.json && npm install --silent --no-audit --no-fund \
 	  openapi-typescript@7.13.0 openapi-fetch@0.17.0 typescript@5 @types/node@26
 	$(Q)[ -f $(CLIENTS)/openapi-generator-cli.jar ] || mvn -q dependency:copy -Dmdep.stripVersion=true \
-	  -Dartifact=org.openapitools:openapi-generator-cli:7.6.0 -DoutputDirectory=$(CURDIR)/$(CLIENTS)
+	  -Dartifact=org.openapitools:openapi-generator-cli:7.29.0 -DoutputDirectory=$(CURDIR)/$(CLIENTS)
 	$(Q)python3 tests/interop/clients.py $(CLIENTS)

@@ -37,8 +37,8 @@ class Schemas(unittest.TestCase):
             do(self.project / "commonjs", "../node_modules/.bin/jest", TROUPE_URL=node.url)
 
     def test_require_beside_import(self) -> None:
-        do(self.project, "npx", "tsc", "--strict", "--skipLibCheck", "--types", "node", "--module", "node16",
-           "commonjs/main.cts")
+        do(self.project, "npx", "tsc", "--ignoreConfig", "--strict", "--skipLibCheck", "--types", "node",
+           "--module", "node16", "commonjs/main.cts")
         # With the flag, `require` behaves as in Node.js 18: it loads the CommonJS copy.
         flag = "--no-experimental-require-module"
         known = do(self.project, "node", "-p", f"process.allowedNodeEnvironmentFlags.has('{flag}')") == "true"
