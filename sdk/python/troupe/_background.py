@@ -2,6 +2,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import importlib
 import os
 import sys
@@ -53,6 +54,31 @@ class Background:
         self._thread.join()
 
 
+class _GeventLoop(asyncio.SelectorEventLoop):
+    """Looks up host names in native threads.
+
+    The threads of asyncio's executor would be greenlets in the loop's own thread. Python 3.14 and later take such a
+    greenlet for the loop itself, and so do not wake the loop for its result.
+    """
+
+    async def getaddrinfo(self, host: Any, port: Any, **options: int) -> Any:
+        original = importlib.import_module("gevent.monkey").get_original
+        look_up, found = original("socket", "getaddrinfo"), self.create_future()
+
+        def run() -> None:
+            try:
+                result = look_up(host, port, **options)
+            except Exception as error:
+                result = error
+            with contextlib.suppress(RuntimeError):  # The loop is closed.
+                self.call_soon_threadsafe(lambda: None if found.cancelled() else found.set_result(result))
+
+        original("_thread", "start_new_thread")(run, ())
+        if isinstance(result := await found, Exception):
+            raise result
+        return result
+
+
 class _GeventBackground(Background):
     """Uses a native thread although gevent has patched `threading`.
 
@@ -70,7 +96,7 @@ class _GeventBackground(Background):
         def run() -> None:
             try:
                 try:
-                    self._loop = asyncio.new_event_loop()  # Patched sockets belong to the thread that makes them.
+                    self._loop = _GeventLoop()  # Patched sockets belong to the thread that makes them.
                 except Exception as error:
                     return failures.append(error)
                 finally:
