@@ -86,7 +86,7 @@ class Project(unittest.TestCase):
         shows(r"\(Pdb\)")
         # The debugger stays for longer than a worker usually may.
         os.write(terminal, b"p __import__('time').sleep(5) or n * 2\n")
-        shows(r"\n42\r")
+        shows(r"\b42\r\n")
         os.write(terminal, b"continue\n")
         self.assertIn('"seq":1', send.communicate()[0])
         os.write(terminal, b"\x03")
@@ -96,7 +96,7 @@ class Project(unittest.TestCase):
         self.do("npm", "init", "-y")
         self.do("npm", "install", *glob.glob(ROOT + "/build/sdk/*.tgz"))
         self.do(TROUPE, "init", "typescript")
-        self.do("npm", "install", "--save-dev", "vitest@3", "jest@29", "ts-jest@29", "@jest/globals@29")
+        self.do("npm", "install", "--save-dev", "vitest", "jest", "ts-jest", "@jest/globals")
         self.do("npm", "run", "check")
         self.assertRegex(self.do("npm", "test"), r"pass 2\n")
         test = (self.home / "counter.test.ts").read_text().replace("./counter.js", "./counter")

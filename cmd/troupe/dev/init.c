@@ -78,9 +78,10 @@ static enum tr_exit init_package(json_t *package)
 	init_complete(package, "scripts",
 		json_pack("{ss ss}", "test", "node --import tsx --test counter.test.ts", "check",
 			"tsc"));
+	/* ts-jest and typescript-eslint do not accept TypeScript 7. */
 	init_complete(package, "devDependencies",
 		json_pack("{ss ss ss}", "@types/node", "^26.6.0", "tsx", "^4.23.0", "typescript",
-			"^7.1.0"));
+			"^6.0.3"));
 	FILE *file = fopen("package.json", "we");
 	const bool written = file != NULL && json_dumpf(package, file, JSON_INDENT(2)) == 0 &&
 			     fputc('\n', file) != EOF;
