@@ -131,5 +131,5 @@ interop-clients:
 	$(Q)cd $(CLIENTS)/npm && echo '{"type":"module"}' > package.json && npm install --silent --no-audit --no-fund \
 	  openapi-typescript@7.13.0 openapi-fetch@0.17.0 typescript@5 @types/node@26
 	$(Q)[ -f $(CLIENTS)/openapi-generator-cli.jar ] || mvn -q dependency:copy -Dmdep.stripVersion=true \
-	  -Dartifact=org.openapitools:openapi-generator-cli:7.29.0 -DoutputDirectory=$(CURDIR)/$(CLIENTS)
+	  -Dartifact=org.openapitools:openapi-generator-cli:7.27.0 -DoutputDirectory=$(CURDIR)/$(CLIENTS)
 	$(Q)python3 tests/interop/clients.py $(CLIENTS)

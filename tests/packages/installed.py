@@ -24,7 +24,7 @@ def release() -> None:
         os.makedirs(BEFORE + "/source", exist_ok=True)
         run("sh", "-c", 'git archive %s | tar -x -C "$0"' % RELEASE, BEFORE + "/source")
     run("env", "-u", "MAKEFLAGS", "make", "-j2", "deb", "DEB_TREE=" + BEFORE + "/source", "DEB_DIR=" + BEFORE + "/deb",
-        "DEB_VERSION=0.4.0+" + RELEASE)
+        "DEB_VERSION=0.4.0+" + RELEASE, "WERROR=")
 
 
 @functools.cache
