@@ -52,7 +52,7 @@
       </plugin>
       <plugin>
         <artifactId>maven-surefire-plugin</artifactId>
-        <version>3.7.0</version>
+        <version>3.6.1</version> <!-- 3.7 refuses the Maven of Debian 12. -->
       </plugin>
       <plugin>
         <artifactId>maven-checkstyle-plugin</artifactId>
