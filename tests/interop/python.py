@@ -5,6 +5,7 @@ docs/quickstart.md and docs/tutorial.md are typed as printed, with the node on f
 """
 import contextlib
 import os
+import subprocess
 import sys
 import tempfile
 import unittest
@@ -37,20 +38,11 @@ class Installed(unittest.TestCase):
                                 "{examples/account,tests/mistakes}.py . && mypy --strict . && mypy --strict -p troupe"))
         reader.finish()
 
-    def test_projections_with_current_drivers_and_orms(self) -> None:
-        paths = ":".join(f"{ROOT}/{path}" for path in ("sdk/python", "tests/integration"))
-        for text in ("python3 -m venv ~/venv && . ~/venv/bin/activate && cd sdk/python/tests",
-                     "pip install sqlalchemy django 'psycopg[binary]' psycopg2-binary",
-                     *(f"PYTHONPATH={quote(paths)} python -m unittest {name}.{kind}"
-                       for name in ("test_orms", "test_projections") for kind in ("WithSqlite", "WithPostgres"))):
-            self.reader.do(Command(None, text))
-
-    def test_steps_with_opentelemetry(self) -> None:
-        paths = ":".join(f"{ROOT}/{path}" for path in ("sdk/python", "tests/integration"))
-        for text in ("python3 -m venv ~/venv && . ~/venv/bin/activate && cd sdk/python/tests",
-                     "pip install opentelemetry-sdk",
-                     f"PYTHONPATH={quote(paths)} python -m unittest discover -p test_runs.py -k in_the_trace"):
-            self.reader.do(Command(None, text))
+    def test_its_own_tests_with_current_libraries(self) -> None:
+        self.reader.do(Command(None, "python3 -m venv ~/venv && ~/venv/bin/pip install sqlalchemy django "
+                                     "'psycopg[binary]' psycopg2-binary opentelemetry-sdk redis"))
+        subprocess.run([f"{self.reader.home}/venv/bin/python", "-W", "error::DeprecationWarning",
+                        f"{ROOT}/tests/integration/sdk_python.py"], check=True)
 
     def test_django_under_gunicorn_with_gevent(self) -> None:
         paths = ":".join(f"{ROOT}/{path}" for path in ("sdk/python", "tests/integration"))

@@ -354,6 +354,7 @@ class Attempts(Steps):
             import django.conf, troupe
             django.conf.settings.configure(DATABASES={{"default": {{"ENGINE": "django.db.backends.sqlite3",
                                                                    "NAME": {self.node.data + "-db"!r}}}}})
+            django.setup()
             from django.db import connection
 
             def query():

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import functools
 import inspect
-import os
+import itertools
 import re
 import sys
 from collections.abc import Callable, Iterator
@@ -113,8 +113,9 @@ def _class_named(kind: str, origin: Any) -> type[Refused] | None:
 
     def nearness(cls: type) -> tuple[int, bool, int]:
         scope = cls.__qualname__.rpartition(".")[0]
+        shared = itertools.takewhile(lambda pair: pair[0] == pair[1], zip(cls.__module__.split("."), module.split(".")))
         return (len(scope) if cls.__module__ == module and qualname.startswith(scope + ".") else 0,
-                names.get(kind) is cls, len(os.path.commonprefix([cls.__module__.split("."), module.split(".")])))
+                names.get(kind) is cls, len(list(shared)))
 
     # A class that was defined again, as @dataclass(slots=True) does, replaces the earlier one.
     found = {(cls.__module__, cls.__qualname__): cls for cls in _subclasses(NamedRefusal) if cls.__name__ == kind}
