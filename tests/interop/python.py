@@ -40,7 +40,7 @@ class Installed(unittest.TestCase):
 
     def test_its_own_tests_with_current_libraries(self) -> None:
         self.reader.do(Command(None, "python3 -m venv ~/venv && ~/venv/bin/pip install sqlalchemy django "
-                                     "'psycopg[binary]' psycopg2-binary opentelemetry-sdk redis"))
+                                     "'psycopg[binary]' psycopg2-binary opentelemetry-sdk redis 'pydantic[email]'"))
         subprocess.run([f"{self.reader.home}/venv/bin/python", "-W", "error::DeprecationWarning",
                         f"{ROOT}/tests/integration/sdk_python.py"], check=True)
 
