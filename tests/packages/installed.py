@@ -141,7 +141,7 @@ class Debian(unittest.TestCase):
     def test_the_data_of_make_install_is_found(self) -> None:
         """By today's `make install`, and then by the package."""
         for name, source in (("before", BEFORE + "/source"), ("now", ROOT)):
-            run("env", "-u", "MAKEFLAGS", "make", "install", "DESTDIR=%s/%s" % (BEFORE, name), cwd=source)
+            run("env", "-u", "MAKEFLAGS", "make", "install", "WERROR=", "DESTDIR=%s/%s" % (BEFORE, name), cwd=source)
         self.sh("cp -r /srv/before/before/usr/local /usr; systemctl daemon-reload; "
                 "echo 'TROUPED_OPTIONS=\"--name old\"' > /etc/default/trouped")
         self.start()
