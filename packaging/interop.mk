@@ -13,16 +13,18 @@ WITH_TOOLS = PATH="$$PATH:$(TOOLS)/bin"
 interop-tools:
 	$(Q)$(call conda,$(TOOLS),kubernetes-helm docker-compose gradle openjdk=25)
 
+# pynng has no build for Python 3.15.
+PYNNG_PYTHON ?= python$(file < tests/interop/.python-version)
 .PHONY: interop interop-sdks
 interop: $(addprefix interop-,metrics kafka history bucket oidc helm webhooks jvm sdks)
 interop-sdks: sdk interop-tools
 	$(Q)$(MAKE) --no-print-directory V=release all
-	$(Q)[ -x $(INTEROP)/venv/bin/python ] || python3 -m venv $(INTEROP)/venv
-	$(Q)$(INTEROP)/venv/bin/pip install --quiet --disable-pip-version-check pynng==0.9.0
+	$(Q)[ -x $(INTEROP)/pynng/bin/python ] || $(PYNNG_PYTHON) -m venv $(INTEROP)/pynng
+	$(Q)$(INTEROP)/pynng/bin/pip install --quiet --disable-pip-version-check pynng==0.9.0
 	$(Q)if command -v go > /dev/null; then \
 	  (cd tests/interop/mangos && $(GO_ENV) go build -o $(CURDIR)/$(INTEROP)/mangos .); \
 	else echo "mangos: skipped, no Go compiler"; rm -f $(INTEROP)/mangos; fi
-	$(Q)python3 tests/interop/run.py "$(INTEROP)/venv/bin/python tests/interop/pynng_client.py" \
+	$(Q)python3 tests/interop/run.py "$(INTEROP)/pynng/bin/python tests/interop/pynng_client.py" \
 	  $(if $(shell command -v go),"$(INTEROP)/mangos")
 	$(Q)python3 tests/interop/python.py
 	$(Q)python3 tests/interop/python_types.py

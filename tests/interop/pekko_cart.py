@@ -58,7 +58,8 @@ class Carts(unittest.TestCase):
         self.env = {**os.environ, "PYTHONPATH": self.folder + "/packages",
                     "DATABASE_URL": f"postgresql://bench@127.0.0.1:{self.server.port}/postgres",
                     "PATH": os.pathsep.join([os.path.dirname(os.path.abspath(node.troupe())),
-                                             os.path.dirname(sys.executable), os.environ["PATH"]])}
+                                             self.folder, os.environ["PATH"]])}
+        Path(self.folder, "python3").symlink_to(sys.executable)  # Its own directory may have an older java.
         Path(self.folder, "application.conf").write_text(
             Path(pekko.SOURCE, "application.conf").read_text().replace("Bank$Stored", "PekkoCart$Event"))
         path = f"{self.folder}:{pekko.INSTALLED}/lib/*:build/java/lib/*"
