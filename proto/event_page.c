@@ -33,6 +33,7 @@ enum {
 	PAGE_POSITION,
 	PAGE_NEXT_SEQ,
 	PAGE_MORE,
+	PAGE_STALE,
 };
 
 /* Extends *run, the slice of the event that holds its encoded tags, to the end of this tag. The
@@ -159,6 +160,8 @@ static bool page_field(const struct pr_field *field, struct pr_page *out)
 		return pr_field_u64(field, &out->next_seq);
 	case PAGE_MORE:
 		return pr_field_bool(field, &out->more);
+	case PAGE_STALE:
+		return pr_field_bool(field, &out->stale);
 	default:
 		return true;
 	}
@@ -238,12 +241,13 @@ uint8_t *pr_event_put(uint8_t *at, const struct pr_event *event, size_t body_siz
 size_t pr_page_rest_size(const struct pr_page *page)
 {
 	return pr_bytes_size(page->position) + pr_number_size(page->next_seq) +
-	       pr_number_size(page->more);
+	       pr_number_size(page->more) + pr_number_size(page->stale);
 }
 
 uint8_t *pr_page_rest_put(uint8_t *at, const struct pr_page *page)
 {
 	at = pr_bytes_put(at, PAGE_POSITION, page->position);
 	at = pr_number_put(at, PAGE_NEXT_SEQ, page->next_seq);
-	return pr_number_put(at, PAGE_MORE, page->more);
+	at = pr_number_put(at, PAGE_MORE, page->more);
+	return pr_number_put(at, PAGE_STALE, page->stale);
 }

@@ -41,7 +41,7 @@ struct pr_page {
 	uint64_t next_seq;
 	/* How many events pr_page_next will return, unless one of them is malformed. */
 	uint32_t events;
-	bool more;
+	bool more, stale;
 };
 
 /* The `from_seq` with which a backward read begins at the entity's newest event. */

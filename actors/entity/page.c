@@ -197,7 +197,8 @@ void ac_page_answer(struct ac_page *page, struct ac_call *call)
 	struct pr_page rest = {
 		.position = rt_bytes_str(page->position == NULL ? "" : page->position),
 		.next_seq = page->next_seq,
-		.more = page->more};
+		.more = page->more,
+		.stale = page->stale};
 	uint8_t *end = pr_page_rest_put(page_reserve(page, pr_page_rest_size(&rest) + 1), &rest);
 	page->size = (size_t)(end - page->bytes);
 	ac_call_payload_take(call, page->bytes, page->size);

@@ -24,7 +24,7 @@ struct ac_page {
 	size_t size, cap;
 	size_t max_bytes;
 	uint32_t count, limit;
-	bool json, more;
+	bool json, more, stale;
 	bool notices; /* include the tombstone events of deleted entities */
 	uint64_t next_seq;
 	char *position; /* the feed position to return; malloc'd, or NULL */

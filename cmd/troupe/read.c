@@ -203,7 +203,9 @@ static void read_call(struct reading *reading, struct troupe_answer *answer)
 	Troupe__ReadHistory events = TROUPE__READ_HISTORY__INIT;
 	const uint64_t limit = reading->left == UINT64_MAX ? 0 : reading->left;
 	feed.limit = events.limit = limit < UINT32_MAX ? (uint32_t)limit : UINT32_MAX;
-	feed.wait_ms = events.wait_ms = options->follow ? FOLLOW_WAIT_MS : 0;
+	/* Only a read that does not wait asks the leaders where the end is. */
+	const bool seeks_end = reading->feed && strcmp(reading->position, "end") == 0;
+	feed.wait_ms = events.wait_ms = options->follow && !seeks_end ? FOLLOW_WAIT_MS : 0;
 	events.from_seq = reading->next_seq;
 	events.backwards = options->backwards;
 	feed.position = reading->position;
@@ -239,6 +241,11 @@ static enum tr_exit cli_read_take_page(struct reading *reading, const struct tro
 	}
 	if (!is_page || !print_page(reading, body, &page)) {
 		return tr_client_malformed();
+	}
+	if (page.stale && !reading->options->follow) {
+		tr_terminal_error(
+			"warning: the feed may lack the newest events, because the node cannot "
+			"reach the leader of every shard; see troupe cluster status");
 	}
 	reading->next_seq = page.next_seq;
 	if (reading->feed) {

@@ -148,6 +148,7 @@ void sh_feed_was_read(struct sh_feed_request *request, struct ac_page *page)
 				     : enough                ? SH_FEED_FULL
 							     : SH_FEED_EMPTY;
 	if (joined == SH_FEED_FULL) {
+		page->stale = !page->more && sh_feed_is_stale(request);
 		feed_finish(request, page);
 	}
 	if (joined != SH_FEED_EMPTY) {
@@ -368,16 +369,9 @@ static uint32_t page_bytes(const struct ac_call *call, uint32_t wanted)
 
 static const char *feed_read_position(struct sh_feed_request *request, const char *position)
 {
-	struct sh_feed *feed = request->feed;
-	uint32_t shards = feed->options.shard_count;
-	if (strcmp(position, "end") == 0) {
-		for (uint32_t i = 0; i < shards; i++) {
-			request->position[i] =
-				sh_filter_has(&request->filter, i) ? sh_feed_committed(feed, i) : 0;
-		}
-		return NULL;
-	}
-	if (position[0] == '\0' ||
+	uint32_t shards = request->feed->options.shard_count;
+	request->from_end = strcmp(position, "end") == 0; /* sh_feed_check finds its offsets. */
+	if (request->from_end || position[0] == '\0' ||
 		pr_position_parse_marked(position, request->position, request->marks, shards)) {
 		return NULL;
 	}
@@ -403,16 +397,14 @@ static const char *feed_read_request(struct sh_feed_request *request)
 	if (wrong == NULL) {
 		wrong = feed_read_position(request, in->position);
 	}
-	/* The offsets for "end" are this node's own, so their marks are still to be found. */
-	if (request->marks != NULL && strcmp(in->position, "end") != 0) {
+	if (request->marks != NULL) {
 		memcpy(request->marked_at, request->position,
 			feed->options.shard_count * sizeof(uint64_t));
 	}
 	uint32_t wait_ms = in->wait_ms < WAIT_MAX_MS ? in->wait_ms : WAIT_MAX_MS;
 	request->deadline_ms = rt_thread_now_ms(feed->options.host->thread) + wait_ms;
 	request->part = request->call->forwarded;
-	request->wants_end =
-		wait_ms == 0 && feed->options.wire != NULL && strcmp(in->position, "end") != 0;
+	request->wants_end = wait_ms == 0 && feed->options.wire != NULL;
 	request->limit = in->limit;
 	request->sized = in->max_bytes != 0;
 	request->max_bytes = page_bytes(request->call, in->max_bytes);

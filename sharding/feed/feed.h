@@ -14,6 +14,7 @@
  * Shards that this node does not hold are read at nodes that do (feed_parts.h), so any node serves
  * a feed over all shards. Clients take a page without `more` for the end. So where the local replica
  * is catching up, a request that does not wait continues at the leader, if one is found in time.
+ * Without a leader the request gets what the replica has, and its last page is marked `stale`.
  *
  * Threads: shard thread 0. Any shard thread may call sh_feed_progressed.
  * Limits:  a page holds at most SH_FEED_BYTES_MAX plus one record. The feed reads in one client
@@ -43,7 +44,7 @@ struct sh_feed_options {
 	/* Arrays indexed by shard: the newest committed offset, and an offset from which all
 	 * committed records have the same term (history.h). */
 	const _Atomic uint64_t *committed, *since;
-	const _Atomic bool *in_step; /* as in struct sh_region_options */
+	const _Atomic uint8_t *freshness; /* as in struct sh_region_options */
 	struct sh_tails *tails;
 	/* Sends frames to other nodes, to read the shards that this node lacks. NULL for a
 	 * standalone node. */

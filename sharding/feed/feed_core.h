@@ -16,6 +16,7 @@
 #include "actors/entity/page.h"
 #include "sharding/feed/feed.h"
 #include "sharding/feed/filter.h"
+#include "sharding/region/region.h"
 #include "sharding/replica/history.h"
 
 #define SH_FEED_KEYS       1024u
@@ -62,6 +63,7 @@ struct sh_feed_request {
 	bool part;
 	/* The request does not wait for events, so its caller may stop at the end of the feed. */
 	bool wants_end;
+	bool from_end; /* The request's position is "end". */
 	/* The request wants the end, and reads the backlog of a replica that is catching up. */
 	bool falls_short;
 	/* State for shards that are not local; NULL if there never were any. */
@@ -136,12 +138,22 @@ static inline uint64_t sh_feed_committed(const struct sh_feed *feed, uint32_t sh
 	return atomic_load_explicit(&feed->options.committed[shard], memory_order_acquire);
 }
 
-/* Returns true if the request must not take the end of the local log for the end of the shard. Call
- * it before sh_feed_committed: the region stores the offset first. */
+/* Call this before sh_feed_committed: the region stores the offset first. */
+static inline enum sh_freshness sh_feed_freshness(const struct sh_feed *feed, uint32_t shard)
+{
+	return atomic_load_explicit(&feed->options.freshness[shard], memory_order_acquire);
+}
+
+/* Returns true if the request must not take the end of the local log for the end of the shard. */
 static inline bool sh_feed_is_behind(const struct sh_feed_request *request, uint32_t shard)
 {
-	return request->wants_end &&
-	       !atomic_load_explicit(&request->feed->options.in_step[shard], memory_order_acquire);
+	return request->wants_end && sh_feed_freshness(request->feed, shard) == SH_BEHIND;
+}
+
+/* Returns true while it is unknown which of the shard's offsets the position "end" stands for. */
+static inline bool sh_feed_seeks_end(const struct sh_feed_request *request, uint32_t shard)
+{
+	return request->from_end && request->position[shard] == 0;
 }
 
 /* Returns the history mark of the request's position in the shard, or 0 if it is not known. */
@@ -192,6 +204,9 @@ void sh_feed_fail_gone(struct sh_feed_request *request, uint32_t shard);
 /* Records that the request wants a shard that is not on this node, or whose local log ends before
  * the request's position, or ends there and is behind. */
 void sh_feed_note_remote(struct sh_feed_request *request, uint32_t shard);
+/* Returns true if the request wants the end of the feed, and takes the end of a shard from a
+ * replica that has no leader, on this node or on another. */
+bool sh_feed_is_stale(const struct sh_feed_request *request);
 /* Reads the shards noted by sh_feed_note_remote at other nodes, then continues the request. */
 void sh_feed_read_remote(struct sh_feed_request *request);
 /* Continues the request after another node has responded to a part: a read of some of the request's

@@ -55,14 +55,17 @@ static void feed_history_marked(struct ps_job *job)
 static bool feed_history_fits(struct sh_feed_request *request, uint32_t shard)
 {
 	struct sh_history *history = request->feed->history;
-	uint64_t offset = request->position[shard];
 	const bool is_behind = sh_feed_is_behind(request, shard);
 	uint64_t upto = sh_feed_committed(request->feed, shard);
+	if (sh_feed_seeks_end(request, shard) && !is_behind) {
+		request->position[shard] = upto;
+	}
+	uint64_t offset = request->position[shard];
 	uint32_t mark = sh_feed_mark_at(request, shard);
 	uint32_t own = 0;
 	/* A local log has at least its first leader's no-op, so upto is 0 only if this node has no
 	 * replica of the shard. */
-	if (upto == 0 || offset > upto) {
+	if (upto == 0 || offset > upto || sh_feed_seeks_end(request, shard)) {
 		sh_feed_note_remote(request, shard);
 		return true;
 	}

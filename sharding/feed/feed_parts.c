@@ -473,6 +473,10 @@ static bool feed_parts_add(
 	if (part->page.more) {
 		sh_bits_union(remote->more, part->shards);
 	}
+	sh_bits_subtract(remote->stale, part->shards);
+	if (part->page.stale) {
+		sh_bits_union(remote->stale, part->shards);
+	}
 	return true;
 }
 

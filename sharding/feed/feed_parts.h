@@ -64,6 +64,7 @@ struct sh_feed_remote {
 	uint64_t asked[SH_BITS];  /* a read of the shard has already been sent to another node */
 	uint64_t clear[SH_BITS];  /* another node has told whether the shard has new events */
 	uint64_t more[SH_BITS];   /* the shard has more events */
+	uint64_t stale[SH_BITS];  /* another node's page with the shard was marked `stale` */
 	uint64_t placed[SH_BITS]; /* the shard's region has been asked which node leads the shard */
 	/* the request fails at this time if, for some shard, no node that has it has been found */
 	uint64_t until_ms;

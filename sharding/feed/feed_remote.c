@@ -17,7 +17,6 @@
 
 #include "runtime/base/assert.h"
 #include "sharding/feed/feed_parts.h"
-#include "sharding/region/region.h"
 
 #define LATE_MS     200u /* how long local events wait for other nodes to respond */
 #define AGAIN_MS    50u  /* retry interval while no node is found that holds a shard */
@@ -68,9 +67,33 @@ void sh_feed_note_remote(struct sh_feed_request *request, uint32_t shard)
 		return;
 	}
 	sh_bits_add(remote->shards, shard);
-	if (request->position[shard] == 0 && strcmp(remote->in->position, "end") == 0) {
+	sh_bits_remove(remote->at_end, shard);
+	if (sh_feed_seeks_end(request, shard)) {
 		sh_bits_add(remote->at_end, shard);
 	}
+}
+
+static bool feed_remote_is_stale(const struct sh_feed_request *request, uint32_t shard)
+{
+	const struct sh_feed_remote *remote = request->remote;
+	const enum sh_freshness freshness = sh_feed_freshness(request->feed, shard);
+	if (remote != NULL && sh_bits_has(remote->shards, shard)) {
+		return sh_bits_has(remote->stale, shard);
+	}
+	/* A replica that is behind ends the feed only if no leader was found. Otherwise it was in
+	 * step when this read began. */
+	return freshness == SH_LEADERLESS ||
+	       (freshness == SH_BEHIND && remote != NULL && sh_bits_has(remote->stay, shard));
+}
+
+bool sh_feed_is_stale(const struct sh_feed_request *request)
+{
+	for (uint32_t i = 0; request->wants_end && i < request->feed->options.shard_count; i++) {
+		if (sh_filter_has(&request->filter, i) && feed_remote_is_stale(request, i)) {
+			return true;
+		}
+	}
+	return false;
 }
 
 void sh_feed_remote_done(struct sh_feed_request *request)
@@ -195,6 +218,7 @@ static bool feed_remote_take_place(struct sh_feed_request *request, const struct
 		return false;
 	}
 	const bool is_behind = sh_feed_is_behind(request, place->shard);
+	const uint64_t upto = sh_feed_committed(request->feed, place->shard);
 	if (!request->part) {
 		request->feed->routes[place->shard] = place->node;
 	}
@@ -202,10 +226,13 @@ static bool feed_remote_take_place(struct sh_feed_request *request, const struct
 		feed_remote_now_ms(request) + 2 * AGAIN_MS < remote->until_ms) {
 		/* A node that has just started will soon know the leader, so look again. */
 		sh_bits_remove(remote->placed, place->shard);
-	} else if (place->here && (place->node == 0 || (request->part && !is_behind))) {
+	} else if (place->here && upto > 0 && (place->node == 0 || (request->part && !is_behind))) {
 		/* Wait until the local log reaches the position, instead of asking another node. */
 		sh_bits_add(remote->stay, place->shard);
 		sh_bits_remove(remote->shards, place->shard);
+		if (sh_feed_seeks_end(request, place->shard)) {
+			request->position[place->shard] = upto;
+		}
 	} else if (request->part) {
 		feed_remote_fail(request, place->shard);
 		return false;

@@ -223,7 +223,7 @@ static void open_feed(struct sh_node *node)
 		.readers = ps_reader_threads(node->reader),
 		.committed = node->committed,
 		.since = node->since,
-		.in_step = node->in_step,
+		.freshness = node->freshness,
 		.tails = node->tails,
 		.wire = sh_peers_wire(node->membership.peers),
 		.instance = sh_peers_instance(node->membership.peers),
@@ -278,7 +278,7 @@ static rt_err open_regions(struct sh_node *node, struct rt_errinfo *info)
 	node->regions = RT_MUST(calloc(node->thread_count, sizeof(struct sh_region *)));
 	node->committed = RT_MUST(calloc(node->shard_count + 1u, sizeof(*node->committed)));
 	node->since = RT_MUST(calloc(node->shard_count + 1u, sizeof(*node->since)));
-	node->in_step = RT_MUST(calloc(node->shard_count + 1u, sizeof(*node->in_step)));
+	node->freshness = RT_MUST(calloc(node->shard_count + 1u, sizeof(*node->freshness)));
 	node->tails = sh_tails_new(node->shard_count);
 	ac_filter_fit(node->shard_count);
 	uint64_t cache_bytes = sh_node_replica_bytes(node->shard_count) / node->shard_count;
@@ -301,7 +301,7 @@ static rt_err open_regions(struct sh_node *node, struct rt_errinfo *info)
 			.thread_count = node->thread_count,
 			.committed = node->committed,
 			.since = node->since,
-			.in_step = node->in_step,
+			.freshness = node->freshness,
 			.calls = &node->calls,
 			.pace = &node->pace,
 			.divergences = sh_copies_divergences(node->copies),
@@ -590,7 +590,7 @@ void sh_node_close(struct sh_node *node)
 	free(node->regions);
 	free(node->committed);
 	free(node->since);
-	free(node->in_step);
+	free(node->freshness);
 	uv_cond_destroy(&node->changed);
 	sh_check_queue_done(&node->catalog.checks);
 	uv_mutex_destroy(&node->mutex);

@@ -116,7 +116,7 @@ struct sh_node {
 	struct sh_feed *feed;
 	/* Arrays that are indexed by Raft group; struct sh_region_options describes them. */
 	_Atomic uint64_t *committed, *since;
-	_Atomic bool *in_step;
+	_Atomic uint8_t *freshness;
 	struct sh_tails *tails;
 	struct ac_sessions *sessions;
 	struct sh_usage *usage;

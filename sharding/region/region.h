@@ -39,6 +39,15 @@
 
 struct sh_region;
 
+/* Says whether a replica's committed offset follows the commits of its leader. */
+enum sh_freshness {
+	/* The replica has just started, or has heard of commits that it has not received. */
+	SH_BEHIND,
+	SH_IN_STEP,
+	/* The replica was in step and now knows no leader, so others may be committing without it. */
+	SH_LEADERLESS
+};
+
 struct sh_region_options {
 	/* Template for the region's host: thread, registry, store, writer and so on. */
 	struct ac_host host;
@@ -50,10 +59,8 @@ struct sh_region_options {
 	 * same term (history.h). The array is shared: each region writes only the entries of its
 	 * own groups. */
 	_Atomic uint64_t *since;
-	/* For each Raft group on this node, whether `committed` follows the leader's commits. It is
-	 * false from the start, or from when the replica hears of commits that it has not received,
-	 * until it has all that its leader has committed. Shared like `since`. */
-	_Atomic bool *in_step;
+	/* For each Raft group on this node, an enum sh_freshness. Shared like `since`. */
+	_Atomic uint8_t *freshness;
 	/* Counts the calls in flight on the node, forwarded calls included. */
 	_Atomic uint64_t *calls;
 	/* The node's rate limit for log reads on behalf of lagging peers. */

@@ -234,7 +234,7 @@ struct cs_node {
 	const struct sh_region *region_of[CS_GROUPS];
 	const struct sh_replica *replicas[CS_GROUPS];
 	_Atomic uint64_t committed[CS_GROUPS], since[CS_GROUPS], calls;
-	_Atomic bool in_step[CS_GROUPS];
+	_Atomic uint8_t freshness[CS_GROUPS];
 	struct sh_pace pace;
 	struct sh_tails *tails;
 	struct sh_feed *feed;

@@ -323,7 +323,7 @@ static void open_region(struct cs_node *node, uint32_t i)
 		.thread_count = node->thread_count,
 		.committed = node->committed,
 		.since = node->since,
-		.in_step = node->in_step,
+		.freshness = node->freshness,
 		.calls = &node->calls,
 		.tails = node->tails,
 		.pace = &node->pace,
@@ -366,7 +366,7 @@ static void open_feed(struct cs_node *node)
 		.readers = 2,
 		.committed = node->committed,
 		.since = node->since,
-		.in_step = node->in_step,
+		.freshness = node->freshness,
 		.tails = node->tails,
 		.wire = &node->wire,
 		.instance = node->instance,
@@ -380,7 +380,7 @@ static void open_parts(struct cs_node *node)
 	struct cs *cs = node->cs;
 	memset(node->committed, 0, sizeof(node->committed));
 	memset(node->since, 0, sizeof(node->since));
-	memset(node->in_step, 0, sizeof(node->in_step));
+	memset(node->freshness, 0, sizeof(node->freshness));
 	struct rt_errinfo info = {0};
 	/* Another process may have been given another number of them. */
 	node->thread_count = 1 + (uint32_t)cs_below(cs, cs->shape.workers);

@@ -74,6 +74,17 @@ class ClusterTest(unittest.TestCase):
         self.wait_even(count)
         return self.nodes
 
+    def start_and_lose_the_quorum(self):
+        """Returns the last node of three. It has one event, and has noticed that no shard has a leader."""
+        last, *others = self.start(3)
+        self.send("account/a", "Open")
+        self.assertTrue(self.wait_for(bool, lambda: self.call("feed", url=last.url).lines))
+        for node in others:
+            node.kill9()
+        self.assertIn("warning", self.wait_for(lambda err: "warning" in err,
+                                               lambda: self.call("feed", url=last.url).err))
+        return last
+
     def logs(self):
         def state(node):
             return "runs" if node.running() else "stopped" if node.process is None else (

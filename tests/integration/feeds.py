@@ -17,13 +17,14 @@ import threading
 import unittest
 
 HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path[:0] = [HERE, os.path.join(os.path.dirname(HERE), "client")]
+sys.path[:0] = [HERE, os.path.join(os.path.dirname(HERE), "client"), os.path.join(HERE, "../../sdk/python")]
 
 from cli import DONE, USAGE, Follower, run_troupe  # noqa: E402
 from cluster import PATIENCE, SHARDS, ClusterTest  # noqa: E402
-from gateway import Events  # noqa: E402
+from gateway import Client as HttpClient, Events  # noqa: E402
 from node import Node, troupe, until  # noqa: E402
 from scripted_node import Answer, FakeNode, wire  # noqa: E402
+from troupe import Client  # noqa: E402
 import troupe_client as t  # noqa: E402
 
 
@@ -260,6 +261,29 @@ class ManyNodes(ClusterTest):
         self.assertEqual(load.failed, [])
         for follower in followers:
             self.assert_whole(follower, load)
+
+    def test_the_end_of_a_feed_is_marked_while_a_node_has_no_leaders(self):
+        last = self.start_and_lose_the_quorum()
+
+        def last_page_over_http():
+            page = {"position": "", "more": True}
+            with HttpClient(last) as client:
+                while page["more"]:
+                    page = client.get("/v1/feed?position=" + page["position"]).json
+            return page
+
+        read = self.call("feed", url=last.url)
+        self.assertEqual(len(read.lines), 1)
+        self.assertEqual(read.err.count("warning: the feed may lack the newest events"), 1)
+        self.assertIs(last_page_over_http()["stale"], True)
+        with Client(last.url) as client:
+            self.assertTrue(client.page(position="end").stale)
+            with self.assertLogs("troupe", "WARNING") as logged:
+                self.assertEqual(len(list(client.feed(follow=False))), 1)
+            self.assertRegex("".join(logged.output), "the feed may lack the newest events")
+            self.nodes[1].start()
+            until(self, lambda: not client.page(position="end").stale)
+        until(self, lambda: "stale" not in last_page_over_http())
 
     def test_a_cluster_that_was_put_back_says_so_at_every_node(self):
         """Nothing new was written yet: the places lie ahead of what any node has."""

@@ -153,6 +153,10 @@ class TypeScript(cluster.ClusterTest):
         first = self.start(3)[0]
         run_file(f"{BUILT}/test/cluster.test.js", TROUPE_URL=self.url, FIRST_PID=str(first.pid))
 
+    def test_a_feed_at_the_last_node_of_three(self) -> None:
+        last = self.start_and_lose_the_quorum()
+        run_file(f"{BUILT}/test/no-quorum.test.js", TROUPE_URL=last.url, NODE_HTTP="http://%s:%d" % last.http)
+
     def test_a_worker_outlasts_its_node_and_ends_at_sigterm(self) -> None:
         node = self.enterContext(Node(args=["--examples", "no"]))
         worker = self.enterContext(subprocess.Popen(["node", f"{BUILT}/examples/account.js", "--node", node.url],

@@ -313,7 +313,7 @@ class AsyncClient:
         interest = Interest(types, tag, deletions=deletions)
         filter = interest.filter + wire.number(4, limit) + _narrowed(id, part, parts, shards)
         page = await self._page(filter, position, wait, insist=False)
-        return Page(list(map(interest.decode, page.events)), page.position, page.more)
+        return Page(list(map(interest.decode, page.events)), page.position, page.more, page.stale)
 
     async def entities(self, type: Source, *, prefix: str = "", after: Id | None = None) -> AsyncIterator[Entity]:
         """Iterates over the entities of a type that have events, in the byte order of their ids as text.
@@ -467,6 +467,9 @@ class AsyncClient:
         filter, page = interest.filter + _narrowed(id, part, parts, shards), Page([], position, True)
         while page.more or follow:
             page = await self._page(filter, page.position, _POLL if follow else 0, follow)
+            if page.stale:
+                log.warning("the feed may lack the newest events, because the node cannot reach the leader of every "
+                            "shard; see troupe cluster status")
             yield page
 
     async def _event_pages(self, type: Source, id: Id, seq: int | None, follow: bool, stale: bool,

@@ -26,7 +26,7 @@ def name_of(source: Source) -> str:
 
 def read_page(payload: bytes) -> Page:
     """Decodes a page of events, and leaves each event's `data` as bytes."""
-    packed, position, next_seq, more = wire.parse(payload, [wire.MANY, b"", 0, 0])
+    packed, position, next_seq, more, stale = wire.parse(payload, [wire.MANY, b"", 0, 0, 0])
     events = []
     for one in packed:
         (type, id, seq, shard, offset, name, version, data, time, command, tags, causes, index,
@@ -37,7 +37,7 @@ def read_page(payload: bytes) -> Page:
                              together.decode(), together_events))
         if data_version:
             events[-1]._data_version = data_version
-    page = Page(events, position.decode(), bool(more))
+    page = Page(events, position.decode(), bool(more), bool(stale))
     page._next_seq = next_seq
     return page
 

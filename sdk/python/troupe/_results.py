@@ -92,11 +92,15 @@ class Stored(Generic[T]):
 
 @dataclass
 class Page:
-    """One page of a feed: its `events`, the `position` to continue from, and whether `more` are available now."""
+    """One page of a feed: its `events`, the `position` to continue from, and whether `more` are available now.
+
+    The last page is `stale` if the node could not reach a shard's leader, so that newer events may exist.
+    """
 
     events: list[Stored[Any]]
     position: str
     more: bool
+    stale: bool = False
     _next_seq = 0  # of a page of one entity's events
 
 

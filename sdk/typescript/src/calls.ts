@@ -125,6 +125,10 @@ export type Deletion = Omit<Envelope, "name"> & { name: "$Deleted"; data: undefi
 export const BACKWARD_PAGE = 200;
 /** @internal The longest that a call waits for a worker of this process to start, or for a feed to find its end. */
 export const HOLD_MS = 5000;
+/** @internal The warning for a feed whose last page is marked as stale. */
+export const STALE_FEED =
+  "the feed may lack the newest events, because the node cannot reach the leader of every shard; " +
+  "see troupe cluster status";
 /** @internal The names of `CallOptions`. */
 export const CALL = ["timeoutMs", "signal", "traceparent"];
 /** A read that passed over one of these would give other events or another state than its caller means. */

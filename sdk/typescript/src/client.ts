@@ -1,7 +1,7 @@
 // `Client`, which sends commands and queries to a cluster and reads states, events and views.
 import { randomBytes } from "node:crypto";
 import { type Args, type Name, type Target, type Types, nameOf } from "./aggregate.js";
-import { BACKWARD_PAGE, CALL, HOLD_MS, checkCallOptions, checkFilters, firstSeqOf } from "./calls.js";
+import { BACKWARD_PAGE, CALL, HOLD_MS, STALE_FEED, checkCallOptions, checkFilters, firstSeqOf } from "./calls.js";
 import { payloadOf, rulesOf, withCommandId } from "./calls.js";
 import type { CallOptions, Deletion, EventsOptions, FeedEvent, FeedOptions, ReadOptions } from "./calls.js";
 import type { SendOptions, Sent, StateOptions, TogetherOptions, ViewOptions, WithDeletions } from "./calls.js";
@@ -15,7 +15,7 @@ import { type Json, parseJson } from "./json.js";
 import { noteCluster } from "./history.js";
 import { Lane } from "./lane.js";
 import { startOf } from "./lifecycle.js";
-import { textOf } from "./log.js";
+import { standardError, textOf } from "./log.js";
 import { type WithMetadata, printMetadata } from "./metadata.js";
 import { type Address, INT32_MAX, addressesOf, timeoutOf, whole } from "./options.js";
 import { type CommandPart, blame, blameNamed, checkingPart, encodeParts } from "./parts.js";
@@ -324,6 +324,7 @@ export class Client {
         const data = name === DELETED ? undefined : dataOf(targets.get(type) ?? "", event);
         yield { ...event.envelope, data, position };
       }
+      if (page.stale && !options.follow) standardError.warn(STALE_FEED);
       if (!page.more && !options.follow) return;
       from = page.position;
       page = await this.page([...targets.keys()], { ...options, from }, options.follow ? POLL_MS : 0);

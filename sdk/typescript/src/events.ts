@@ -52,6 +52,7 @@ export interface Page {
   position: string;
   nextSeq: number;
   more: boolean;
+  stale: boolean;
 }
 
 /** @internal The name of the last event of a deleted entity, which readers get only if they ask for it. */
@@ -120,7 +121,7 @@ function readEvent(from: Reader): RawEvent {
 
 /** @internal */
 export function readPage(bytes: Buffer): Page {
-  const page = new Reader(bytes).into({ events: [] as Reader[], position: "", nextSeq: 0, more: false });
+  const page = new Reader(bytes).into({ events: [] as Reader[], position: "", nextSeq: 0, more: false, stale: false });
   return { ...page, events: page.events.map(readEvent) };
 }
 

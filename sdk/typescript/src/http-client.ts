@@ -1,6 +1,6 @@
 // The `Client` of troupe/browser, which calls a node's HTTP API and needs nothing but `fetch`.
 import { type Args, type Name, type Target, type Types, nameOf } from "./aggregate.js";
-import { BACKWARD_PAGE, CALL, HOLD_MS, checkCallOptions, checkFilters, firstSeqOf } from "./calls.js";
+import { BACKWARD_PAGE, CALL, HOLD_MS, STALE_FEED, checkCallOptions, checkFilters, firstSeqOf } from "./calls.js";
 import { payloadOf, rulesOf, withCommandId } from "./calls.js";
 import type { CallOptions, WithDeletions } from "./calls.js";
 import type * as rpc from "./calls.js";
@@ -11,6 +11,7 @@ import { BadRequest, Refused } from "./errors.js";
 import type * as stored from "./events.js";
 import { type Fetch, type Request, type Response, type Token, Transport } from "./http.js";
 import type { Json } from "./json.js";
+import { standardError } from "./log.js";
 import { type WithMetadata, NO_METADATA, printMetadata } from "./metadata.js";
 import { timeoutOf, whole } from "./options.js";
 import { type CommandPart, type EncodedPart, blame, encodeParts } from "./parts.js";
@@ -55,6 +56,7 @@ interface Page {
   next: number;
   position: string;
   more: boolean;
+  stale?: boolean;
 }
 
 /** The response to a command, or to one part of a transaction. */
@@ -328,6 +330,7 @@ export class Client {
         const position = event === page.events.at(-1) ? page.position : from;
         if (target) yield { ...(eventOf(target, event) as StoredEvent), position };
       }
+      if (page.stale && !follow) standardError.warn(STALE_FEED);
       if (!page.more && !follow) return;
       from = page.position;
     }

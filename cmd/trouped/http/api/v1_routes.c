@@ -224,6 +224,9 @@ void td_v1_page(struct td_request *request)
 			pr_json_uint(&text, "next", page.next_seq);
 		}
 		pr_json_bool(&text, "more", page.more);
+		if (page.stale) {
+			pr_json_bool(&text, "stale", true);
+		}
 		pr_buffer_str(&text, "}");
 		td_v1_respond(request, 200, &text);
 	}

@@ -28,11 +28,12 @@ struct host {
 	uint64_t number;        /* as a node, from 1 */
 	uint32_t held;          /* bit i: shard i */
 	uint32_t behind;        /* bit i: its replica of shard i gets no further records */
+	uint32_t leaderless;    /* bit i: its replica of shard i knows no leader */
 	bool cut, deaf;         /* nothing is sent to it; what is sent to it is lost */
 	_Atomic uint32_t asked; /* frames with questions that it got */
 	uint64_t first_id;      /* of the first question that it sent */
 	_Atomic uint64_t committed[SHARDS], since[SHARDS];
-	_Atomic bool in_step[SHARDS];
+	_Atomic uint8_t freshness[SHARDS];
 };
 
 static struct {
@@ -152,8 +153,11 @@ static void look(void *arg)
 		struct host *host = &bed.hosts[i];
 		for (uint32_t shard = 0; shard < SHARDS; shard++) {
 			bool held = (host->held >> shard & 1) != 0;
-			atomic_store(&host->in_step[shard], (host->behind >> shard & 1) == 0);
-			if (!host->in_step[shard]) {
+			host->freshness[shard] = (host->behind >> shard & 1) != 0 ? SH_BEHIND
+						 : (host->leaderless >> shard & 1) != 0
+							 ? SH_LEADERLESS
+							 : SH_IN_STEP;
+			if (host->freshness[shard] != SH_IN_STEP) {
 				continue;
 			}
 			atomic_store(&host->since[shard],
@@ -178,7 +182,7 @@ static void open_desks(void *arg)
 			.readers = 2,
 			.committed = host->committed,
 			.since = host->since,
-			.in_step = host->in_step,
+			.freshness = host->freshness,
 			.tails = node->tails,
 			.wire = &host->wire,
 			.instance = host->number,
@@ -291,7 +295,7 @@ struct seen {
 	char position[PR_POSITION_MAX(SHARDS)];
 	uint64_t shard[SHARDS];
 	uint32_t events, pages;
-	bool more;
+	bool more, stale;
 };
 
 static void take_page(struct seen *seen, struct ask *ask, uint32_t limit)
@@ -309,6 +313,8 @@ static void take_page(struct seen *seen, struct ask *ask, uint32_t limit)
 	snprintf(seen->position, sizeof(seen->position), "%.*s", (int)page.position.size,
 		(const char *)page.position.data);
 	seen->more = page.more;
+	seen->stale = page.stale;
+	assert_false(page.more && page.stale);
 	seen->pages++;
 }
 
@@ -543,6 +549,58 @@ static void a_replica_that_is_behind_does_not_end_the_feed(void **state)
 	for (uint32_t host = 0; host < 3; host += 2) {
 		struct seen seen = read_all(bed.hosts[host].feed, &request);
 		assert_same(&seen, &whole);
+		assert_false(seen.stale);
+	}
+	end();
+}
+
+static void the_end_of_a_replica_that_is_behind_is_that_of_its_leader(void **state)
+{
+	(void)state;
+	static const uint32_t held[HOSTS] = {ALL, ALL, 0, 0};
+	begin(held);
+	Troupe__ReadFeed request = TROUPE__READ_FEED__INIT;
+	request.marked = true;
+	const struct seen before = read_all(bed.t.node->feed, &request);
+	leave_behind(0);
+	const struct seen whole = read_all(bed.t.node->feed, &request);
+	bed.hosts[2].feed->routes[7] = 1;
+	for (uint32_t host = 0; host < 3; host += 2) {
+		struct seen seen = {.position = "end"};
+		assert_int_equal(read_page(bed.hosts[host].feed, &request, &seen, 0), 0);
+		assert_string_equal(seen.position, whole.position);
+		assert_int_equal(seen.events, 0);
+		assert_false(seen.stale);
+	}
+
+	/* Without a leader it is the replica's own end, and not its beginning. */
+	struct seen seen = {.position = "end"};
+	bed.blind = UINT32_MAX;
+	for (int tries = 0; read_page(bed.hosts[0].feed, &request, &seen, 300) != 0; tries++) {
+		assert_true(tries < 20);
+	}
+	bed.blind = 0;
+	assert_string_equal(seen.position, before.position);
+	assert_int_equal(seen.events, 0);
+	assert_true(seen.stale);
+	end();
+}
+
+static void the_last_page_of_a_replica_without_a_leader_is_stale(void **state)
+{
+	(void)state;
+	static const uint32_t held[HOSTS] = {0x0f, ALL, 0, 0};
+	begin(held);
+	bed.hosts[1].leaderless = 0x80;
+	on_worker(look, NULL);
+	Troupe__ReadFeed request = TROUPE__READ_FEED__INIT;
+	request.limit = 7;
+	for (uint32_t host = 0; host < 2; host++) {
+		request.n_shards = 0;
+		assert_true(read_all(bed.hosts[host].feed, &request).stale);
+		request.shards = (uint32_t[]){0, 6};
+		request.n_shards = 2;
+		assert_false(read_all(bed.hosts[host].feed, &request).stale);
 	}
 	end();
 }
@@ -562,6 +620,7 @@ static void a_replica_that_is_behind_looks_for_a_leader_and_then_gives_what_it_h
 		assert_true(tries < 20);
 	}
 	assert_false(seen.more);
+	assert_true(seen.stale);
 	assert_same(&seen, &before);
 
 	bed.blind = SHARDS;
@@ -762,6 +821,8 @@ int main(void)
 		cmocka_unit_test(two_nodes_do_not_send_each_other_for_a_shard),
 		cmocka_unit_test(another_node_answers_when_one_is_lost),
 		cmocka_unit_test(a_replica_that_is_behind_does_not_end_the_feed),
+		cmocka_unit_test(the_end_of_a_replica_that_is_behind_is_that_of_its_leader),
+		cmocka_unit_test(the_last_page_of_a_replica_without_a_leader_is_stale),
 		cmocka_unit_test(
 			a_replica_that_is_behind_looks_for_a_leader_and_then_gives_what_it_has),
 		cmocka_unit_test(a_part_that_is_behind_looks_for_a_leader),

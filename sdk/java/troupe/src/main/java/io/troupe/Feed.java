@@ -10,6 +10,7 @@ import java.util.List;
 import java.util.Objects;
 import java.util.function.UnaryOperator;
 import java.util.stream.Stream;
+import org.slf4j.LoggerFactory;
 
 /** Reads the events of many entities, each entity's in order. Each setter changes and returns this object. */
 public final class Feed {
@@ -17,6 +18,7 @@ public final class Feed {
     private final EventDecoder decoder;
     private final Buffer filter = new Buffer().flag(12, true);
     private String start = "";
+    private volatile boolean stale;
 
     /** Holds some events, the position after them, and whether more are available now. */
     public record Page(List<Stored<Object>> events, String position, boolean more) {}
@@ -81,9 +83,21 @@ public final class Feed {
         return page;
     }
 
-    /** Returns the events so far. */
+    /** Returns the events so far. Logs a warning if their end {@link #isStale is stale}. */
     public Stream<Stored<Object>> stream() {
-        return events(page -> page.more ? read(page.position, 0, false) : null);
+        return events(page -> {
+            if (!page.more && stale) {
+                LoggerFactory.getLogger(Feed.class)
+                        .warn("the feed may lack the newest events, because the node cannot reach the leader of every"
+                                + " shard; see troupe cluster status");
+            }
+            return page.more ? read(page.position, 0, false) : null;
+        });
+    }
+
+    /** Tells whether the last read ended without reaching a shard's leader, so that newer events may exist. */
+    public boolean isStale() {
+        return stale;
     }
 
     /** Returns an endless stream that waits for new events, and resumes after any outage. */
@@ -104,6 +118,7 @@ public final class Feed {
         for (int i = 0; i < events.size(); i++) {
             events.get(i).resume = i == events.size() - 1 ? page.text(2) : position;
         }
+        stale = page.has(5);
         return new Page(events, page.text(2), page.has(4));
     }
 }

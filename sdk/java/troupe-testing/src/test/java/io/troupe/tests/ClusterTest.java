@@ -2,6 +2,7 @@ package io.troupe.tests;
 
 import static io.troupe.tests.Support.PATIENCE;
 import static io.troupe.tests.Support.fails;
+import static io.troupe.tests.Support.logged;
 import static io.troupe.tests.Support.troupe;
 import static io.troupe.tests.Support.until;
 import static java.nio.charset.StandardCharsets.UTF_8;
@@ -13,6 +14,7 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import com.fasterxml.jackson.databind.JsonNode;
 import io.troupe.Client;
 import io.troupe.Code;
+import io.troupe.Feed;
 import io.troupe.Worker;
 import io.troupe.internal.json.Json;
 import io.troupe.internal.wire.Buffer;
@@ -27,6 +29,7 @@ import java.net.InetSocketAddress;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.security.MessageDigest;
+import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Base64;
 import java.util.Collections;
@@ -119,6 +122,22 @@ class ClusterTest {
                 assertEquals(100, client.query("p" + i, PurseCommands.total()));
             }
             assertTrue(worker.isReady());
+        }
+    }
+
+    @Test
+    void aFeedWarnsIfItsNodeHasNoLeader() throws IOException {
+        String first = start("tcp");
+        start("tcp", "--join", first);
+        until("both nodes are voters of all groups", () -> Collections.frequency(
+                Json.parse(troupe(first, "cluster", "status", "--json").getBytes(UTF_8)).findValuesAsText("voter"),
+                "true") == 14);
+        try (Client client = Client.builder().nodes(first).timeout(PATIENCE).build()) {
+            Feed feed = client.feed();
+            until("the feed is whole", () -> !feed.next(Duration.ZERO).more() && !feed.isStale());
+            nodes.get(1).destroyForcibly();
+            until("the feed is stale", () -> feed.stream().toList().isEmpty() && feed.isStale());
+            assertFalse(logged("the feed may lack the newest events").isEmpty());
         }
     }
 

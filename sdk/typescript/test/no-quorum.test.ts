@@ -1,0 +1,23 @@
+// Both clients at the last node of three, which has one event and knows no leader.
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { Client } from "troupe";
+import * as browser from "troupe/browser";
+import { all, setting } from "./bed.js";
+
+for (const [name, feed] of [
+  ["Node.js", () => all(new Client().feed())],
+  ["browser", () => all(new browser.Client(setting("NODE_HTTP")).feed())],
+] as const) {
+  void test(`the ${name} client warns at the end of a feed that may be short`, async () => {
+    const write = process.stderr.write;
+    let logged = "";
+    process.stderr.write = (text: string) => Boolean((logged += text));
+    try {
+      assert.equal((await feed()).length, 1);
+    } finally {
+      process.stderr.write = write;
+    }
+    assert.match(logged, /^\S+ warn the feed may lack the newest events[^\n]*\n$/);
+  });
+}
