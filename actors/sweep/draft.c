@@ -17,7 +17,9 @@ enum {
 	PATCH_RECORD = 1,
 	PATCH_SUBJECT,
 	PATCH_NOTICE,
-	PATCH_FOLLOWS_DELETION
+	PATCH_FOLLOWS_DELETION,
+	PATCH_ERASURE,
+	PATCH_EVENTS
 };
 
 struct ac_draft *ac_draft_new(struct ac_plan *plan, struct rt_bytes pid, uint64_t offset)
@@ -257,6 +259,8 @@ rt_err ac_draft_finish(struct ac_draft *draft, struct ac_drafted *out, struct rt
 	if (draft->plan->request->n_owners > 0) {
 		pr_buffer_varint(&patch, PATCH_FOLLOWS_DELETION, 1);
 	}
+	pr_buffer_varint(&patch, PATCH_ERASURE, draft->plan->request->id);
+	pr_buffer_varint(&patch, PATCH_EVENTS, out->events);
 	RT_ASSERT(!patch.failed && !notice.failed);
 	pr_buffer_clear(&notice);
 	out->patch = rt_bytes_of(patch.data, patch.size);

@@ -90,6 +90,14 @@ void ac_plan_extend(struct ac_plan *plan, uint64_t committed)
 	plan->committed = committed;
 }
 
+void ac_plan_count_patch(struct ac_plan *plan, struct ac_plan_touched *entity, uint64_t events)
+{
+	plan->counts.changed += !entity->is_changed;
+	plan->counts.changed_events += events;
+	entity->events += events;
+	entity->is_changed = true;
+}
+
 void ac_plan_done(struct ac_plan *plan)
 {
 	const struct ac_plan_touched *entity;

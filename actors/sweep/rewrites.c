@@ -100,22 +100,13 @@ static struct ps_record rewrite_record(const struct ac_rewrites *rewrites)
 
 /* ---- writing ---- */
 
-static void rewrite_count(struct ac_rewrites *rewrites)
-{
-	Troupe__Sweeps__Counts *counts = &rewrites->options.plan->counts;
-	counts->changed += !rewrites->entity->is_changed;
-	counts->changed_events += rewrites->drafted.events;
-	rewrites->entity->events += rewrites->drafted.events;
-	rewrites->entity->is_changed = true;
-}
-
 static void rewrite_write(struct ac_rewrites *rewrites)
 {
 	struct ac_shard *shard = rewrites->options.shard;
 	struct ac_plan *plan = rewrites->options.plan;
 	const struct ps_record record = rewrite_record(rewrites);
 	if (plan->request->dry_run) {
-		rewrite_count(rewrites);
+		ac_plan_count_patch(plan, rewrites->entity, rewrites->drafted.events);
 		plan->is_partial = plan->is_partial || rewrites->drafted.partial;
 		rewrites->entity->patched = shard->tail + 1;
 		rewrites->entity->patched_ms = record.time_ms;
@@ -129,7 +120,7 @@ static void rewrite_write(struct ac_rewrites *rewrites)
 		rewrite_spare(rewrites, "the leader is short of memory", (struct rt_bytes){0});
 	} else {
 		rewrites->written = shard->tail;
-		rewrite_count(rewrites);
+		ac_plan_count_patch(plan, rewrites->entity, rewrites->drafted.events);
 		rewrite_wait(rewrites, REWRITE_COMMITTING, POLL_MS);
 	}
 }

@@ -568,7 +568,8 @@ static void sweeps_start(
 			.shard_count = sweeps->options.shard_count,
 			.shard_of = sweeps->options.shard_of,
 			.request = request,
-			.committed = shard->tail}};
+			.committed = shard->tail,
+			.began = shard->tail}};
 	sweeps->shards[shard->index].run = run;
 	TAILQ_INSERT_TAIL(&sweeps->queue, run, queued);
 	if (TAILQ_FIRST(&sweeps->queue) == run) {

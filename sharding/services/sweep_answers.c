@@ -8,12 +8,20 @@
  * (Process.answered). The offsets must be read first, because a waiting run may send a new command
  * at any time after the second query. A value that a shard does not report stays 0, so that the
  * sweep keeps more records.
+ *
+ * A checkpoint is saved a moment after its runs have ended. So that an erasure or a deletion can
+ * follow a write at once, a sweep with `now` asks again until the checkpoints have passed the events
+ * that were committed when it began. After PATIENCE_MS it goes on with what they have passed.
  */
 #include <stdio.h>
 
 #include "actors/system/run_rows.h"
 #include "proto/runs.pb-c.h"
+#include "runtime/base/container.h"
 #include "sharding/services/sweep_job.h"
+
+#define POLL_MS     50u
+#define PATIENCE_MS 3000u /* for all process managers together */
 
 /* Returns the next process manager with runs, from the index *at on, or NULL. */
 static Troupe__Sweeps__Process *answers_next(const Troupe__Sweeps__Start *start, size_t *at)
@@ -29,6 +37,34 @@ static Troupe__Sweeps__Process *answers_next(const Troupe__Sweeps__Start *start,
 
 static void answers_ask(struct sh_sweep_job *job);
 
+static void answers_ask_again(struct rt_thread *thread, struct rt_timer *timer)
+{
+	(void)thread;
+	answers_ask(RT_CONTAINER(timer, struct sh_sweep_job, retry));
+}
+
+static void answers_take_status(struct sh_sweep_job *job, const Troupe__Runs__ShardStatus *status)
+{
+	Troupe__Sweeps__Process *process = job->process;
+	uint64_t *passed = &process->offsets[status->shard];
+	*passed = status->checkpoint > *passed ? status->checkpoint : *passed;
+	process->answered[status->shard] = status->answered;
+	job->is_unsaved =
+		job->is_unsaved ||
+		(status->unsaved != 0 && status->unsaved <= job->start.committed[status->shard]);
+}
+
+/* Gives the process manager an offset for every shard, which answers_take_status may raise. */
+static void answers_widen(struct sh_sweep_job *job, Troupe__Sweeps__Process *process)
+{
+	uint64_t *offsets = sh_sweep_job_alloc(job, job->part_count * sizeof(*offsets));
+	for (size_t i = 0; i < process->n_offsets && i < job->part_count; i++) {
+		offsets[i] = process->offsets[i];
+	}
+	process->offsets = offsets;
+	process->n_offsets = job->part_count;
+}
+
 static void answers_take(void *owner, const struct ac_call *call)
 {
 	struct sh_sweep_part *part = owner;
@@ -43,7 +79,7 @@ static void answers_take(void *owner, const struct ac_call *call)
 			sh_node_unpack_reply(call, &troupe__runs__status__descriptor);
 		for (size_t i = 0; status != NULL && i < status->n_shards; i++) {
 			if (status->shards[i]->shard == shard) {
-				job->process->answered[shard] = status->shards[i]->answered;
+				answers_take_status(job, status->shards[i]);
 			}
 		}
 		troupe__runs__status__free_unpacked(status, NULL);
@@ -51,8 +87,15 @@ static void answers_take(void *owner, const struct ac_call *call)
 	if (--job->parts_left > 0) {
 		return;
 	}
+	if (job->is_unsaved && rt_thread_now_ms(job->sweeps->port.thread) < job->waits_until_ms) {
+		job->retries++;
+		rt_timer_init(&job->retry, answers_ask_again);
+		rt_timer_start(job->sweeps->port.thread, &job->retry, POLL_MS);
+		return;
+	}
 	job->process = answers_next(&job->start, &job->next_process);
 	if (job->process != NULL) {
+		answers_widen(job, job->process);
 		answers_ask(job);
 	}
 	if (job->parts_left == 0) {
@@ -71,6 +114,7 @@ static void answers_ask(struct sh_sweep_job *job)
 		.name = rt_bytes_str("Status"),
 		.payload = pr_pack(&ask.base),
 		.trace.maker = PR_TRACE_NODE};
+	job->is_unsaved = false;
 	for (uint32_t i = 0; i < job->part_count; i++) {
 		struct sh_sweep_part *part = &job->parts[i];
 		char id[12];
@@ -86,12 +130,22 @@ static void answers_ask(struct sh_sweep_job *job)
 	rt_bytes_free(in.payload);
 }
 
+/* Leaves half of the caller's remaining time for the rest of the job. */
+static uint64_t answers_deadline_ms(const struct sh_sweep_job *job)
+{
+	const uint64_t now_ms = rt_thread_now_ms(job->sweeps->port.thread);
+	const uint64_t given_up_ms = job->call != NULL ? job->call->deadline_ms : 0;
+	const uint64_t halfway_ms = given_up_ms != 0 ? (now_ms + given_up_ms) / 2 : UINT64_MAX;
+	return halfway_ms < now_ms + PATIENCE_MS ? halfway_ms : now_ms + PATIENCE_MS;
+}
+
 void sh_sweep_job_read_answered(struct sh_sweep_job *job)
 {
 	if (answers_next(&job->start, &(size_t){0}) == NULL) {
 		sh_sweep_job_ask_shards(job);
 		return;
 	}
+	job->waits_until_ms = job->start.now ? answers_deadline_ms(job) : 0;
 	job->start.n_committed = job->part_count = job->sweeps->node->shard_count;
 	job->start.committed = sh_sweep_job_alloc(job, job->part_count * sizeof(uint64_t));
 	job->parts = sh_sweep_job_alloc(job, job->part_count * sizeof(*job->parts));

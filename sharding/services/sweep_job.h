@@ -54,7 +54,9 @@ struct sh_sweep_job {
 	struct ac_request *request;
 	/* continues the job after its call to a key-value table in the meta group */
 	void (*then)(struct sh_sweep_job *job);
-	struct rt_timer retry; /* of the list of inlets; initialized once `retries` is above 0 */
+	/* Repeats the query for the inlets, or for a process manager's checkpoints. It is initialized
+	 * once `retries` is above 0. */
+	struct rt_timer retry;
 	uint32_t retries;
 	struct rt_arena arena;
 	Troupe__Sweeps__Start *given; /* the caller's request, if the command starts a sweep */
@@ -79,6 +81,8 @@ struct sh_sweep_job {
 	 * start.processes. */
 	Troupe__Sweeps__Process *process;
 	size_t next_process;
+	bool is_unsaved; /* A checkpoint of `process` has yet to pass an event from before the job. */
+	uint64_t waits_until_ms; /* The job does not wait for that after this time. */
 	struct sh_sweep_part *parts;
 	uint32_t part_count, parts_left;
 };

@@ -429,6 +429,25 @@ class OnOneNode(unittest.TestCase):
         until(self, lambda: run_troupe("erase", "customer/42", "--why", "x", url=self.node.url).code == DONE)
         self.assertEqual(seen, ["Elm Street 1"])
 
+    def test_an_erasure_or_a_deletion_can_follow_a_write_at_once(self):
+        handled = threading.Semaphore(0)
+
+        def courier():
+            @process(Order, name="courier")
+            async def deliver(event, send):
+                handled.release()
+            return deliver
+
+        self.start(courier)
+        for number in range(3):
+            self.place(f"o{number}", f"c{number}")
+            self.assertTrue(handled.acquire(timeout=60))
+            self.assertEqual(self.erase(f"customer/c{number}", "--json").answer["changed_events"], 1)
+        self.place("gone", "c9")
+        self.assertTrue(handled.acquire(timeout=60))
+        self.call("delete", "order/gone", "--why", "x")
+        self.assertEqual(self.call("sweep", "--now", "--json").answer["deleted"], 1)
+
     def test_an_unfinished_rebuild_is_listed_until_it_is_aborted(self):
         path = lambda: os.path.join(self.directory, "db")  # noqa: E731
         status = lambda: self.call("projection", "status", "parcels", "--json").answer  # noqa: E731
@@ -733,6 +752,27 @@ class InACluster(cluster.ClusterTest):
 
     def redact(self, i, *flags, code=DONE):
         return self.call("redact", f"account/a-{i}", "2", "--set", "ref=gone", "--why", "x", *flags, code=code)
+
+    def test_a_new_leader_counts_what_an_erasure_has_changed_under_the_old_one(self):
+        node = self.start(1)[0]
+        self.secrets(1)
+
+        def rewrite(id):
+            """Sends what `troupe erase` sends, and sends again to a leader that does not know the erasure."""
+            request = {"id": id, "now": True, "why": "x", "subjects": ["account/a-0"]}
+
+            def report():
+                shards = self.send("$sweeps/all", "Rewrite", request)["reply"]["shards"]
+                return {(int(shard.get("id", 0)), shard["state"]) for shard in shards} == {(id, "done")} and shards
+
+            counts = [shard["counts"] for shard in until(self, report)]
+            return [sum(int(one.get(name, 0)) for one in counts) for name in ("changed", "changed_events")]
+
+        self.assertEqual(rewrite(7), [1, 1])
+        node.kill9()
+        node.start()
+        self.assertEqual(rewrite(7), [1, 1])
+        self.assertEqual(rewrite(8), [0, 0])
 
     def test_a_node_that_was_away_and_a_new_node_bring_nothing_back(self):
         nodes = self.start(3)

@@ -79,6 +79,21 @@ static void sum_add_run(struct sum *sum, const struct ac_run *run, Troupe__Runs_
 	status->waiting -= run->stored == AC_RUN_QUEUE_WAITING && status->waiting > 0;
 }
 
+static uint64_t sum_first_unsaved(const struct ac_partition *partition)
+{
+	const struct ac_run *first = TAILQ_FIRST(&partition->window);
+	if (partition->durable < partition->checkpoint.offset) {
+		return partition->durable + 1;
+	}
+	if (!ac_manager_is_active(partition->manager) && partition->flush_ms == UINT64_MAX) {
+		return 0;
+	}
+	if (first != NULL) {
+		return first->offset;
+	}
+	return partition->read < partition->shard->shard->committed ? partition->read + 1 : 0;
+}
+
 static void sum_add_partition(struct sum *sum, const struct ac_partition *partition)
 {
 	const struct ac_run_shard *own = partition->shard;
@@ -93,6 +108,7 @@ static void sum_add_partition(struct sum *sum, const struct ac_partition *partit
 	shard->reached = ac_partition_reached(partition);
 	shard->checkpoint = shard->answered =
 		partition->durable > partition->followed ? partition->durable : partition->followed;
+	shard->unsaved = sum_first_unsaved(partition);
 	shard->handled = partition->checkpoint.handled;
 	shard->needs_start = partition->copy_of.name[0] != '\0';
 	status->waiting += partition->checkpoint.waiting;
