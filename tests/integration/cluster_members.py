@@ -83,12 +83,20 @@ class Changes(ClusterTest):
         result = self.call("cluster", "drain", "n4", "--wait")
         self.assertTrue(result.answer["ok"])
         self.assertIn("n4 has left", result.err)
+        self.assertNotIn("warning", result.err)
         self.assertEqual(nodes[3].wait(PATIENCE), 0)
         status = self.wait_even(3)
         gone = self.member(status, nodes[3])
         self.assertEqual((gone["state"], gone["replicas"], gone["leaders"]), ("left", 0, 0))
         self.assert_open(opened, url=nodes[0].url)
         self.check()
+
+    def test_a_drain_warns_if_too_few_of_the_other_nodes_are_up(self):
+        nodes = self.start(4)
+        nodes[3].kill9()
+        self.wait_status(lambda status: not self.member(status, nodes[3])["reachable"], "n4 was unreachable")
+        self.assertIn("2 of the 3 remaining nodes are up, too few for 3 replicas",
+                      self.call("cluster", "drain", "n3").err)
 
     def test_a_drain_can_be_cancelled(self):
         nodes = self.start(4)

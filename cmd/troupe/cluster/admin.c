@@ -137,6 +137,28 @@ static enum tr_exit wait_drained(const struct tr_options *options, uint64_t node
 	return code;
 }
 
+/* A drain does not wait for members that are down, which may be gone for good. So it can leave the
+ * shards with fewer replicas than the list of members suggests. */
+static void drain_warn_of_few_nodes(const struct tr_topology *topology, uint64_t node)
+{
+	uint64_t remaining = 0, up = 0;
+	for (size_t i = 0; i < topology->member_count; i++) {
+		const struct tr_member *member = &topology->members[i];
+		if (member->node != node) {
+			remaining += tr_member_is(member, "up") || tr_member_is(member, "dead");
+			up += tr_member_is(member, "up") && member->reachable;
+		}
+	}
+	if (up < remaining && up < topology->replication) {
+		tr_terminal_error("warning: %" PRIu64 " of the %" PRIu64
+				  " remaining nodes are up, too few for %" PRIu64
+				  " replicas, so one more failure can cost the quorum. Start the "
+				  "others, or keep this node: troupe cluster drain %" PRIu64
+				  " --cancel",
+			up, remaining, topology->replication, node);
+	}
+}
+
 enum tr_exit tr_cluster_drain(const struct tr_options *options)
 {
 	uint64_t node = 0;
@@ -145,12 +167,21 @@ enum tr_exit tr_cluster_drain(const struct tr_options *options)
 		return TR_FAIL(TR_USAGE,
 			"--cancel takes effect at once, so it cannot be combined with --wait");
 	}
-	enum tr_exit code = admin_fetch_node(options, &node);
+	struct tr_topology topology;
+	enum tr_exit code = tr_cluster_fetch(options, NULL, &topology);
+	if (code != TR_DONE) {
+		return code;
+	}
+	code = admin_find_node(&topology, options->words[0], &node);
 	if (code == TR_DONE) {
 		snprintf(json, sizeof(json), "{\"node\":%" PRIu64 ",\"cancel\":%s}", node,
 			options->cluster.cancel ? "true" : "false");
 		code = admin_send(options, "Drain", json);
 	}
+	if (code == TR_DONE && !options->cluster.cancel) {
+		drain_warn_of_few_nodes(&topology, node);
+	}
+	tr_topology_done(&topology);
 	return code == TR_DONE && options->wait ? wait_drained(options, node) : code;
 }
 
