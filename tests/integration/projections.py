@@ -410,7 +410,7 @@ class Options(unittest.TestCase):
         with Node(args=["--roles", "write"]) as node, t.TroupeClient(node.host, node.port) as client:
             answer = client.send_batch([t.view("account_list", "accounts")])[0]
             self.assertEqual((answer.code, answer.error), (
-                t.UNAVAILABLE, "this node has the write role only; use a node with the view role"))
+                t.UNAVAILABLE, "this node has the write role only; use a node with the view role (--roles write,view)"))
             self.assertIn('no worker has the projection "typo"',
                           run_troupe("projection", "abort", "typo", url=node.url).err)
             self.assertNotIn("projections", client.status())

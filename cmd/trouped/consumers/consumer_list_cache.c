@@ -236,7 +236,8 @@ void td_consumers_submit(struct td_consumers *consumers, struct ac_call *call)
 void td_consumers_fail_without_views(struct ac_call *call)
 {
 	ac_call_fail_retry(call, TROUPE__CODE__CODE_UNAVAILABLE, RETRY_MS,
-		"this node has the write role only; use a node with the view role");
+		"this node has the write role only; use a node with the view role "
+		"(--roles write,view)");
 	call->out.lasting = true;
 }
 

@@ -211,9 +211,8 @@ enum td_served td_consumers_serve(void *arg, struct ac_call *call, bool late)
 	} else if (consumers->options.views == NULL) {
 		ac_call_fail_retry(call, TROUPE__CODE__CODE_UNAVAILABLE, RETRY_MS,
 			"no worker has the projection \"%.200s\" (see troupe projection list); if "
-			"it "
-			"runs in nodes, use a node with the view role: this node has the write "
-			"role only",
+			"it runs in nodes, use a node with the view role (--roles write,view): "
+			"this node has the write role only",
 			name != NULL ? name : "");
 		call->out.lasting = true;
 	} else if (call->operation == AC_OP_PROJECTION_REMOVE && name != NULL &&
