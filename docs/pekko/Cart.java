@@ -19,12 +19,14 @@ public class Cart {
     Map<String, Integer> items = new HashMap<>();
     boolean checkedOut;
 
+    // docs: add
     @Command Reply<Summary> add(String item, int quantity) {
         require(!checkedOut, "the cart is checked out");
         require(!items.containsKey(item), item + " is in the cart already");
         require(quantity > 0, "the quantity must be above 0");
         return Reply.after(new ItemAdded(item, quantity), this::summary);
     }
+    // docs: end
 
     @Command Reply<Summary> change(String item, int quantity) {
         require(!checkedOut, "the cart is checked out");
@@ -47,7 +49,9 @@ public class Cart {
 
     @Query Summary summary() { return new Summary(items, checkedOut); }
 
+    // docs: add
     @Evolve void on(ItemAdded event) { items.put(event.item(), event.quantity()); }
+    // docs: end
     @Evolve void on(QuantityChanged event) { items.put(event.item(), event.quantity()); }
     @Evolve void on(ItemRemoved event) { items.remove(event.item()); }
     @Evolve void on(CheckedOut event) { checkedOut = true; }

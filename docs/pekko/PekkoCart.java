@@ -11,7 +11,9 @@ import org.apache.pekko.persistence.typed.javadsl.EventSourcedBehavior;
 
 public class PekkoCart extends EventSourcedBehavior<PekkoCart.Command, PekkoCart.Event, PekkoCart.Summary> {
     public interface Command { ActorRef<StatusReply<Summary>> replyTo(); }
+    // docs: add
     public record Add(String item, int quantity, ActorRef<StatusReply<Summary>> replyTo) implements Command {}
+    // docs: end
     public record Change(String item, int quantity, ActorRef<StatusReply<Summary>> replyTo) implements Command {}
     public record Remove(String item, ActorRef<StatusReply<Summary>> replyTo) implements Command {}
     public record CheckOut(ActorRef<StatusReply<Summary>> replyTo) implements Command {}
@@ -49,11 +51,13 @@ public class PekkoCart extends EventSourcedBehavior<PekkoCart.Command, PekkoCart
         return builder.build();
     }
 
+    // docs: add
     Effect<Event, Summary> add(Summary cart, Add add) {
         if (cart.items().containsKey(add.item())) return refuse(add, add.item() + " is in the cart already");
         if (add.quantity() <= 0) return refuse(add, "the quantity must be above 0");
         return persist(add, new ItemAdded(add.item(), add.quantity()));
     }
+    // docs: end
 
     Effect<Event, Summary> change(Summary cart, Change change) {
         if (!cart.items().containsKey(change.item())) return refuse(change, change.item() + " is not in the cart");

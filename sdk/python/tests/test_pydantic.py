@@ -3,7 +3,6 @@ import copy
 import dataclasses
 import enum
 import json
-import re
 import subprocess
 import sys
 import unittest
@@ -316,8 +315,7 @@ class Elsewhere(unittest.TestCase):
 
     def test_the_examples_of_the_manual_run(self) -> None:
         package = Path(__file__).resolve().parents[1]
-        blocks = re.findall(r"```python\n(.*?)```", (package / "../../docs/python.md").read_text(), re.S)
-        code = "\n".join(["from __future__ import annotations", *blocks])
+        code = (package / "../../docs/pydantic/models.py").read_text()
         subprocess.run([sys.executable, "-B", "-c", code], cwd=package, check=True)
 
 

@@ -20,7 +20,6 @@ import java.nio.file.Path;
 import java.util.Collections;
 import java.util.List;
 import java.util.Map;
-import java.util.regex.Pattern;
 import java.util.stream.Collectors;
 import java.util.stream.Stream;
 import javax.tools.ToolProvider;
@@ -69,13 +68,7 @@ class ProcessorTest {
 
     @Test
     void theManualsExamplesCompileAndPass() throws Exception {
-        String manual = Files.readString(Path.of("../../../docs/java.md"));
-        String members = Pattern.compile("(?s)```java\n(.*?)```")
-                .matcher(manual)
-                .results()
-                .map(block -> block.group(1))
-                .collect(Collectors.joining());
-        assertEquals("", compile(Files.readString(Path.of("src/test/resources/manual-imports.txt")) + members));
+        assertEquals("", compile(Files.readString(Path.of("../../../docs/junit/ShowTest.java"))));
         try (var loader = new URLClassLoader(new URL[] {directory.toUri().toURL()})) {
             Class<?> tests = loader.loadClass("ShowTest");
             assertEquals(3, Reflection.methods(tests, Test.class).size());

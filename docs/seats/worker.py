@@ -1,0 +1,4 @@
+from seats import Seat, payment, tickets
+from troupe import run
+
+run(Seat, payment, tickets)
