@@ -16,13 +16,13 @@ import unittest
 import urllib.request
 from dataclasses import dataclass, make_dataclass
 from datetime import datetime, timezone
+from pathlib import Path
 from typing import Literal
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 import cluster  # noqa: E402
 from cli import DONE, REFUSED, USAGE, OneNode, run_troupe  # noqa: E402
-from manual import Page  # noqa: E402
-from node import Node, let_the_clock_move, troupe, trouped, until  # noqa: E402
+from node import ROOT, Node, let_the_clock_move, troupe, trouped, until  # noqa: E402
 from people import Person  # noqa: E402
 from postgres import Postgres  # noqa: E402
 from safe import SafeNode, wire  # noqa: E402
@@ -69,10 +69,8 @@ def counts(result):
     return {name: count for name, count in result.answer.items() if count and name not in ("ok", "dryRun", "entities")}
 
 
-def recipe(language, word):
-    blocks = Page("docs/import-recipes.md").blocks
-    found, = [content for kind, content, _ in blocks if kind == language and word in content]
-    return found
+def recipe(name):
+    return Path(ROOT, "docs/examples/import", name).read_text()
 
 
 class Importing(OneNode):
@@ -307,10 +305,10 @@ class AsSaved(Importing):
 class Recipes(Importing):
     def test_the_recipes_in_sql(self):
         with Postgres(durable=False) as server:
-            def run(tables, word):
+            def run(tables, name):
                 server.sql(tables)
                 rows = subprocess.run(["psql", "-qX", "-v", "ON_ERROR_STOP=1", "-h", server.folder, "-U", "postgres"],
-                                      input=recipe("sql", word), capture_output=True, text=True, check=True).stdout
+                                      input=recipe(name), capture_output=True, text=True, check=True).stdout
                 self.assertRegex(self.call("import", stdin=rows).err, r"\A(.*below a millisecond.*\n)?\Z")
 
             run(r"""
@@ -319,7 +317,7 @@ class Recipes(Importing):
                 INSERT INTO events VALUES
                   ('plain', 2, 'MoneyDeposited', '{"amount": 5, "balance": 5, "ref": "é\n\\"}',
                    '2020-09-13 14:26:41.999999+02', '{"try": 2, "none": null}'),
-                  ('plain', 1, 'AccountOpened', '{}', '2020-09-13 12:26:40Z', NULL)""", "FROM events")
+                  ('plain', 1, 'AccountOpened', '{}', '2020-09-13 12:26:40Z', NULL)""", "table.sql")
             self.assertEqual([(each["timeMs"], each["data"].get("ref"), each.get("metadata"))
                               for each in self.events("plain")],
                              [(THEN, None, None), (THEN + 1999, "é\n\\", {"try": "2"})])
@@ -336,7 +334,7 @@ class Recipes(Importing):
                   ('{guid}', 1, 'account_opened', '{{}}', NULL), ('{"0" * 32}', 1, 'tombstone', '{{}}', NULL),
                   ('{guid}', 2, 'transfer_credited',
                    '{{"TransferId": "t", "From": "x", "Amount": 7, "Balance": 7, "DebitSeq": 3}}', 'c1')
-                """, "mt_events")
+                """, "marten.sql")
             last = self.events(guid)[1]
             self.assertEqual((last["data"]["transfer_id"], last["data"]["balance"], last["metadata"]),
                              ("t", 7, {"correlation_id": "c1"}))

@@ -6,7 +6,6 @@ A Python that lacks the Redis client hands over to Debian's, for which `make dep
 import contextlib
 import importlib.util
 import os
-import re
 import runpy
 import shutil
 import socket
@@ -26,7 +25,6 @@ if not importlib.util.find_spec("redis") and sys.executable != "/usr/bin/python3
 sys.path.insert(0, ROOT + "/sdk/python")
 import redis  # noqa: E402
 from troupe import Client, Command  # noqa: E402
-from troupe.testing import deliver  # noqa: E402
 
 EXAMPLES = ROOT + "/docs/subscriptions"
 ARGS = ["--shards", "8", "--workers", "1"]
@@ -194,10 +192,10 @@ class Example(unittest.TestCase):
         self.check()
 
     def test_the_manuals_test_passes(self):
-        example = runpy.run_path(EXAMPLES + "/search.py")
-        self.addCleanup(example["store"].close)
-        blocks = re.findall(r"```python\n(.*?)```", Path(ROOT, "docs/search-index.md").read_text(), re.S)
-        exec(blocks[-1], {**example, "deliver": deliver})
+        with mock.patch.object(sys, "path", [EXAMPLES, *sys.path]), mock.patch.object(sys, "dont_write_bytecode", True):
+            tests = runpy.run_path(EXAMPLES + "/test_search.py")
+        self.addCleanup(sys.modules.pop("search").store.close)
+        tests["test_a_deleted_ad_is_not_found"]()
 
 
 if __name__ == "__main__":

@@ -8,6 +8,7 @@ import http.client
 import json
 import os
 import random
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -68,8 +69,8 @@ class PekkosJournal(unittest.TestCase):
         target = self.enterContext(node.Node())
         subprocess.run([sys.executable, "-m", "pip", "install", "--quiet", "--disable-pip-version-check", "--target",
                         folder + "/packages", "cbor2==5.6.5"], check=True)
-        Path(folder, "export.sql").write_text(recipe("sql", "event_journal"))
-        Path(folder, "convert.py").write_text(recipe("python", "cbor2"))
+        shutil.copy(ROOT / "docs/examples/import/pekko.sql", folder + "/export.sql")
+        shutil.copy(ROOT / "docs/examples/import/convert.py", folder)
         environment = {**os.environ, "PYTHONPATH": folder + "/packages", "TROUPE_URL": target.url,
                        "DATABASE_URL": f"postgresql://bench@127.0.0.1:{server.port}/postgres",
                        "PATH": os.pathsep.join([os.path.dirname(os.path.abspath(node.troupe())),
