@@ -26,6 +26,7 @@ docs: all
 	$(Q)$(MAKE) --no-print-directory typescript
 	$(Q)$(PYTHON) packaging/reference.py $(B)/cmd/troupe/troupe $(B)/cmd/trouped/trouped
 	$(Q)$(PYTHON) -B packaging/site/metrics.py
+	$(Q)$(PYTHON) -B packaging/site/source_tables.py
 	$(Q)$(PYTHON) -B packaging/site/snippets.py
 	$(Q)$(PYTHON) -B -m mkdocs build --strict -f packaging/site/mkdocs.yml
 

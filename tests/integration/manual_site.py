@@ -21,6 +21,7 @@ sys.path.insert(0, str(SOURCES))
 import metrics  # noqa: E402
 import sizes  # noqa: E402
 import snippets  # noqa: E402
+import source_tables  # noqa: E402
 import tabs  # noqa: E402
 
 
@@ -44,9 +45,10 @@ class Quiet(http.server.SimpleHTTPRequestHandler):
 
 
 class Pages(unittest.TestCase):
-    def test_examples_and_metrics_are_up_to_date(self):
+    def test_examples_and_generated_tables_are_up_to_date(self):
         stale = [page.name for page in snippets.pages() if snippets.refreshed(page) != page.read_text()]
         stale += ["metrics.md"] * (Path(ROOT, "docs/metrics.md").read_text() != metrics.generate())
+        stale += [page.name for page in source_tables.PAGES if source_tables.refreshed(page) != page.read_text()]
         self.assertEqual(stale, [], "run `make docs`")
 
     def test_the_menu_has_every_page_once(self):

@@ -121,7 +121,9 @@ class Files(unittest.TestCase):
                          sorted(os.listdir(os.path.join(ROOT, "proto/include/troupe"))))
 
     def test_stores_of_every_earlier_format_are_kept(self) -> None:
-        rows = dict(re.findall(r"^\| [\d.]+ \| (\w+) \| (\d+) \| \w", text("docs/storage.md"), re.M))
+        formats = dict(re.findall(r"^\| ([\d.]+) \| (\d+) \|$", text("docs/upgrade.md"), re.M))
+        rows = {commit: formats[version]
+                for version, commit in re.findall(r"^\| ([\d.]+) \| (\w+) \| yes", text("docs/storage.md"), re.M)}
         self.assertEqual(set(rows), set(os.listdir(os.path.join(ROOT, "tests/compat"))) - {"suites"})
         now, = found(r"^#define PS_STORE_FORMAT +(\d+)", "persistence/store.h")
         self.assertLessEqual(set(range(1, int(now))), set(map(int, rows.values())))
