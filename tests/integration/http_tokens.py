@@ -118,13 +118,20 @@ def successor(path: str) -> str:
 
 def documented() -> dict[str, Row]:
     with open(os.path.join(ROOT, "docs", "http.md")) as file:
-        table = file.read().split("| route | permission | no token |")[1].split("\n\n")[0]
+        table = file.read().split("| route | permission | with it |")[1].split("\n\n")[0]
     rows = {}
     for line in table.splitlines()[2:]:
-        routes, right, none, bad, other, good = (cell.strip() for cell in line.strip("|").split("|"))
-        rights = [] if right.startswith("none") else re.findall("`(.*?)`", right)
+        routes, right, good = (cell.strip() for cell in line.strip("|").split("|"))
+        is_open = right.startswith("none")
+        rights = [] if is_open else re.findall("`(.*?)`", right)
+        # The rule above the table gives the other statuses.
+        without_token = int(good) if is_open else 401
+        without_right = int(good) if is_open or right == "any" or "only that part gets 403" in right else 403
+        prefix = ""
         for route in re.findall("`(.*?)`", routes) or [routes]:
-            rows[route] = Row(rights, int(none), int(bad), int(other), int(good) if good.isdigit() else None)
+            prefix = prefix if route.startswith("...") else route.rpartition("/")[0]
+            rows[route.replace("...", prefix)] = Row(rights, without_token, without_token, without_right,
+                                                     int(good) if good.isdigit() else None)
     return rows
 
 
