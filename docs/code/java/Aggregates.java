@@ -57,13 +57,11 @@ class Invoice {
     @Evolve void on(Paid event) { due -= event.cents(); }
 }
 
-// docs: personal
 @Event(version = 2)
 record Registered(@Personal("customer") String name, @Default("en") String language) {
     @Upcast(from = 1, personal = @Personal(value = "customer", field = "surname"))
     static ObjectNode renamed(ObjectNode old) { return old.set("name", old.remove("surname")); }
 }
-// docs: end
 
 @Aggregate("user")
 class User {
