@@ -219,6 +219,10 @@ class Rules(Case):
             self.assertEqual(result.code, USAGE, line)
             self.assertIn(says, result.err.partition("issuers:4: ")[2], result.err)
 
+    def test_the_file_of_the_manual_is_valid(self):
+        result = run_trouped("--issuers", os.path.join(ROOT, "docs/examples/config/issuers.conf"), "--print-config")
+        self.assertEqual(result.code, DONE, result.err)
+
     def test_limits_are_those_of_the_subject(self):
         self.start("rate = 1\nallow = read if sub = a*")
         self.assertEqual(self.http(self.sign("bob")).status, 403)

@@ -110,7 +110,7 @@ class Helm(unittest.TestCase):
     def test_a_service_account_gets_the_permissions_of_the_manual(self):
         self.call("kubectl create serviceaccount shop-worker-app -n default")
         (self.home / "bearer").write_text(self.call("kubectl create token default"))
-        lines = Path(ROOT, "docs/kubernetes.md").read_text().split("```ini")[1].split("```")[0].splitlines()
+        lines = Path(ROOT, "docs/examples/config/kubernetes-issuers.conf").read_text().splitlines()
         (self.home / "issuers").write_text("\n".join([
             *(line for line in lines if not line.startswith("url")), "url = " + self.url, f"ca = {self.home}/crt",
             f"bearer-file = {self.home}/bearer"]))
