@@ -1,6 +1,10 @@
 """The examples of docs/python.md, which sdk/python/tests/test_pydantic.py runs."""
 from __future__ import annotations
 
+# docs: union
+from dataclasses import dataclass
+from typing import Literal
+# docs: end
 # docs: model
 from decimal import Decimal
 
@@ -39,11 +43,8 @@ tea = Line(sku="tea", unitPrice=Decimal("1.50"))
 given(Order).when(Order.place(PlaceOrder(email="ann@example.com", lines=[tea]))).then(Placed(lines=[tea]))
 # docs: end
 
+
 # docs: union
-from dataclasses import dataclass
-from typing import Literal
-
-
 @dataclass
 class Sepa:
     iban: str
