@@ -58,19 +58,16 @@ def stored_state() -> Rows:
 
 
 def features() -> Rows:
+    """A feature links to the page that has its name, if there is one."""
     comments = {name: " ".join(text.replace("\t * ", "").split()) for text, name in
                 re.findall(r"\t/\* (.*?) \*/\n\t(AC_FEATURE_\w+),", read("actors/catalog/features.h"), re.S)}
     yield "feature", "since", "once it is on", "why it waits"
     for key, name, since in re.findall(r'\[(\w+)\] = \{"(.*?)", \d+, "(.*?)"\}', read("actors/catalog/features.c")):
-        text = re.sub(r"\b(\d+)u\b", lambda number: f"{int(number[1]):,}", expand(comments[key]))
+        text = expand(re.sub(r"\w+_MAX\b", r"the limit of \g<0>", comments[key]))
+        text = re.sub(r"\b(\d+)u\b", lambda number: f"{int(number[1]):,}", text)
         what, _, why = text.partition(" This is gated because ")
-        yield f"`{name}`", since, what, why[:1].upper() + why[1:]
-
-
-def old_names() -> Rows:
-    yield "name", "old name"
-    for old, name in re.findall(r'\{PR_FIELD\((\w+)\), "(\w+)"\}', read("cmd/trouped/rpc/status.c")):
-        yield f"`{name}`", f"`{old}`"
+        title = f"[`{name}`]({name}.md)" if (ROOT / f"docs/{name}.md").exists() else f"`{name}`"
+        yield title, since, what, why[:1].upper() + why[1:]
 
 
 def versions() -> Rows:
@@ -82,8 +79,7 @@ def versions() -> Rows:
         yield version, current
 
 
-TABLES: dict[str, Callable[[], Rows]] = {
-    "stored state": stored_state, "features": features, "old names": old_names, "versions": versions}
+TABLES: dict[str, Callable[[], Rows]] = {"stored state": stored_state, "features": features, "versions": versions}
 
 
 def refreshed(page: Path) -> str:
