@@ -43,7 +43,7 @@ def problems() -> list[str]:
             found.append("%s: names %s, but CHANGELOG.md begins with %s"
                          % (path, ", ".join(sorted(named)) or "no version", versions[0]))
     if find("docs/upgrade.md", r"^\| " + NUMBER + r" \|") != versions[::-1]:
-        found.append("docs/upgrade.md: the table of versions must have a row for each version of CHANGELOG.md")
+        found.append("docs/upgrade.md: the table of versions differs from CHANGELOG.md; run `make docs`")
     for version in set(find("actors/catalog/features.c", '"' + NUMBER + '"')) - set(versions):
         found.append("actors/catalog/features.c: CHANGELOG.md has no version " + version)
     return found
