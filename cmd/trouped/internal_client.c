@@ -79,6 +79,7 @@ static void internal_client_send(
 		.command_id = has_id ? in->command_id.data : NULL,
 		.command_id_size = has_id ? in->command_id.size : 0,
 		.json = in->json,
+		.stale = in->kind == TROUPE__KIND__KIND_FEED && in->stale,
 		.expected = -1,
 		.after = in->kind == TROUPE__KIND__KIND_FEED ? in->after : 0, /* AC_EXAMPLE_ONLY */
 		.timeout_ms =

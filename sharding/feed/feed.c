@@ -404,7 +404,8 @@ static const char *feed_read_request(struct sh_feed_request *request)
 	uint32_t wait_ms = in->wait_ms < WAIT_MAX_MS ? in->wait_ms : WAIT_MAX_MS;
 	request->deadline_ms = rt_thread_now_ms(feed->options.host->thread) + wait_ms;
 	request->part = request->call->forwarded;
-	request->wants_end = wait_ms == 0 && feed->options.wire != NULL;
+	request->wants_end = wait_ms == 0 && feed->options.wire != NULL &&
+			     !(request->from_end && request->call->in.stale);
 	request->limit = in->limit;
 	request->sized = in->max_bytes != 0;
 	request->max_bytes = page_bytes(request->call, in->max_bytes);

@@ -37,6 +37,7 @@ struct sh_feed_part {
 	bool waits; /* a long poll: there were no events when it began */
 	/* when this read was sent to the other node, some of its shards had more events to read */
 	bool behind;
+	bool seeks_end; /* The part was sent with the position "end", and yields only offsets. */
 	bool answered;
 
 	/* The response, valid once `answered` is set. */
@@ -164,6 +165,7 @@ static rt_err send_read(struct sh_feed_request *request, struct sh_feed_part *pa
 	const struct pr_call call = {.call_id = part->id,
 		.kind = TROUPE__KIND__KIND_FEED,
 		.json = request->call->in.json,
+		.stale = request->call->in.stale,
 		.timeout_ms = wait_ms + ANSWER_MS,
 		.payload = pr_pack(&read.base)};
 	size_t size = pr_call_size(&call);
@@ -206,7 +208,8 @@ void sh_parts_ask(
 	}
 	pr_position_print_marked(
 		part->from, request->marks == NULL ? NULL : part->from_marks, count, position);
-	if (sh_bits_overlap(shards, remote->at_end)) {
+	part->seeks_end = sh_bits_overlap(shards, remote->at_end);
+	if (part->seeks_end) {
 		snprintf(position, PR_POSITION_MAX(count), "end");
 	}
 	rt_err err = feed->part_count > SH_PARTS_MAX ? RT_E_FULL
@@ -281,7 +284,8 @@ static bool feed_parts_fits(const struct sh_feed_request *request, const struct 
 			return false;
 		}
 	}
-	return rt_bytes_equal(part->reader, remote->reader) && stands_there(request, part) &&
+	return !part->seeks_end && !sh_feed_lacks_an_end(remote) &&
+	       rt_bytes_equal(part->reader, remote->reader) && stands_there(request, part) &&
 	       has_same_marks(request, part);
 }
 
@@ -453,13 +457,13 @@ static bool feed_parts_add(
 	uint32_t limit = request->limit != 0 ? request->limit
 			 : request->sized    ? UINT32_MAX
 					     : AC_PAGE_EVENTS;
-	size_t size = events_size(part);
-	if (page->count > 0 && part->page.events > 0 &&
-		(page->count + part->page.events > limit ||
-			page->size + size > request->max_bytes)) {
+	const uint32_t events = part->seeks_end ? 0 : part->page.events;
+	const size_t size = events > 0 ? events_size(part) : 0;
+	if (page->count > 0 && events > 0 &&
+		(page->count + events > limit || page->size + size > request->max_bytes)) {
 		return false;
 	}
-	ac_page_add_packed(page, rt_bytes_of(part->bytes.data, size), part->page.events);
+	ac_page_add_packed(page, rt_bytes_of(part->bytes.data, size), events);
 	for (uint32_t i = 0; i < request->feed->options.shard_count; i++) {
 		if (sh_bits_has(part->shards, i)) {
 			request->position[i] = part->upto[i];

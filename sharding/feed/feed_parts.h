@@ -56,8 +56,8 @@ struct sh_feed_remote {
 	/* the bucket of the hash table feed->parts that holds this reader's reads at other nodes */
 	struct sh_feed_part **parts;
 	uint64_t shards[SH_BITS]; /* the shards that must be read from other nodes */
-	/* The position is ahead of the local log, and the request waits for that log to catch up
-	 * instead of asking another node. */
+	/* The request reads the local log instead of asking another node, although that log ends
+	 * before the position, or is behind. */
 	uint64_t stay[SH_BITS];
 	/* the request starts at the shard's end, whose offset is not known yet */
 	uint64_t at_end[SH_BITS];
@@ -73,6 +73,13 @@ struct sh_feed_remote {
 	bool gathering, resting;
 	char why[160]; /* the error of the last read at another node (part) that failed */
 };
+
+/* Returns true while the position "end" lacks the offset of a remote shard. The request then takes no
+ * events, because the position of their page would lead to that shard's beginning. */
+static inline bool sh_feed_lacks_an_end(const struct sh_feed_remote *remote)
+{
+	return sh_bits_overlap(remote->at_end, remote->shards);
+}
 
 /* ---- feed_parts.c ---- */
 /* Initialises two fields of a new request->remote: `reader`, which identifies the requests of the

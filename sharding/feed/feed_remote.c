@@ -80,8 +80,7 @@ static bool feed_remote_is_stale(const struct sh_feed_request *request, uint32_t
 	if (remote != NULL && sh_bits_has(remote->shards, shard)) {
 		return sh_bits_has(remote->stale, shard);
 	}
-	/* A replica that is behind ends the feed only if no leader was found. Otherwise it was in
-	 * step when this read began. */
+	/* A replica that has only fallen behind during this read is not in `stay`. */
 	return freshness == SH_LEADERLESS ||
 	       (freshness == SH_BEHIND && remote != NULL && sh_bits_has(remote->stay, shard));
 }
@@ -145,7 +144,7 @@ static void feed_remote_gathered(struct sh_feed_request *request)
 	/* Skip reading this node's shards while the start position "end" of some remote shard is
 	 * not resolved to an offset. Also skip it half of the time when other nodes have sent
 	 * events, since local events alone could fill every page. */
-	if (sh_bits_overlap(request->remote->at_end, request->remote->shards) ||
+	if (sh_feed_lacks_an_end(request->remote) ||
 		(sh_parts_have_events(request) && rt_hash_mix(feed->turn++) % 2 == 0)) {
 		ac_page_init(&page, false, 0);
 		sh_feed_was_read(request, &page);
@@ -158,6 +157,7 @@ static bool is_open(const struct sh_feed_request *request, uint32_t shard, bool 
 {
 	const struct sh_feed_remote *remote = request->remote;
 	return sh_bits_has(remote->shards, shard) && !sh_bits_has(remote->asked, shard) &&
+	       (sh_bits_has(remote->at_end, shard) || !sh_feed_lacks_an_end(remote)) &&
 	       (!clear || sh_bits_has(remote->clear, shard)) && request->feed->routes[shard] != 0;
 }
 
@@ -353,7 +353,7 @@ enum sh_feed_joined sh_feed_join(struct sh_feed_request *request, struct ac_page
 uint64_t sh_feed_poll_others(struct sh_feed_request *request, uint64_t now)
 {
 	struct sh_feed_remote *remote = request->remote;
-	if (sh_bits_overlap(remote->at_end, remote->shards)) {
+	if (sh_feed_lacks_an_end(remote)) {
 		remote->resting = true;
 		rt_timer_start(request->feed->options.host->thread, &request->timer, AGAIN_MS);
 		return 0;

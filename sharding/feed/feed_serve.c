@@ -73,6 +73,7 @@ void sh_feed_serve(struct sh_feed *feed, uint64_t from, struct rt_bytes batch)
 		call->in = (struct pr_call){.kind = TROUPE__KIND__KIND_FEED,
 			.call_id = in.call_id,
 			.json = in.json,
+			.stale = in.stale,
 			.payload = rt_bytes_of(served->payload, in.payload.size)};
 		call->done = served_done;
 		call->forwarded = true;

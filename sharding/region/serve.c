@@ -357,13 +357,13 @@ static void serve_set_current(struct sh_group *group, bool is_current)
 	const struct sh_raft *raft = sh_replica_raft(group->replica);
 	_Atomic uint8_t *freshness = &region->options.freshness[group->shard.index];
 	const uint8_t was = atomic_load_explicit(freshness, memory_order_relaxed);
-	uint8_t is = is_current ? SH_IN_STEP : SH_BEHIND;
+	uint8_t next = is_current ? SH_IN_STEP : SH_BEHIND;
 	if (!is_current && was != SH_BEHIND && raft->is_level) {
-		is = raft->leader != 0 ? SH_IN_STEP : SH_LEADERLESS;
+		next = raft->leader != 0 ? SH_IN_STEP : SH_LEADERLESS;
 	}
 	ps_sweep_set_current(region->host.store, group->shard.index, is_current);
-	if (is != was) {
-		atomic_store_explicit(freshness, is, memory_order_release);
+	if (next != was) {
+		atomic_store_explicit(freshness, next, memory_order_release);
 	}
 }
 

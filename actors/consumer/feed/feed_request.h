@@ -29,6 +29,7 @@ struct ac_projection_feed_request {
 	/* also read the events that announce deletions (`notices`), and erasures or redactions
 	 * (`changes`) */
 	bool notices, changes;
+	bool stale; /* For a blocking read: take the feed's end from the node's own replicas. */
 	uint64_t since_ms; /* see ReadFeed.since_ms in proto/troupe.proto */
 	uint32_t limit, wait_ms, max_bytes;
 	/* The timeout of a blocking read, in addition to wait_ms. 0 means 5,000. */

@@ -268,7 +268,8 @@ static rt_err reset_prepare(struct ac_projection_action *action, struct rt_errin
 		err = control_find_time(
 			action->source, count, (uint64_t)json_integer_value(time), offsets, info);
 	} else if (strcmp(to, "end") == 0) {
-		err = ac_projection_source_end(action->source, count, offsets, info);
+		const struct ac_projection_feed_request end = {.shard_count = count, .limit = 1};
+		err = ac_projection_source_position(action->source, &end, offsets, NULL, info);
 	} else if (!is_beginning && !ac_projection_parse_position(count, to, offsets)) {
 		err = rt_errinfo_set(info, RT_E_INVAL,
 			"field to: expected beginning, end or a position, found \"%.60s\"", to);

@@ -272,6 +272,7 @@ int ac_projection_source_read(struct ac_projection_source *source,
 	const uint32_t timeout_ms =
 		ask->wait_ms + (ask->timeout_ms != 0 ? ask->timeout_ms : CALL_MS);
 	struct troupe_call call = call_of(packed, timeout_ms);
+	call.stale = ask->stale;
 	int code = troupe_client_call(source->client, &call, out);
 	if (code == TROUPE_BAD_REQUEST && without_marks(&packed)) {
 		troupe_answer_free(out);
@@ -337,7 +338,8 @@ rt_err ac_projection_source_position(struct ac_projection_source *source,
 rt_err ac_projection_source_end(struct ac_projection_source *source, uint32_t shard_count,
 	uint64_t *offsets, struct rt_errinfo *info)
 {
-	const struct ac_projection_feed_request ask = {.shard_count = shard_count, .limit = 1};
+	const struct ac_projection_feed_request ask = {
+		.shard_count = shard_count, .limit = 1, .stale = true};
 	return ac_projection_source_position(source, &ask, offsets, NULL, info);
 }
 

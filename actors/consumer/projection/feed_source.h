@@ -95,7 +95,8 @@ RT_NODISCARD rt_err ac_projection_source_has(struct ac_projection_source *source
 RT_NODISCARD rt_err ac_projection_source_position(struct ac_projection_source *source,
 	const struct ac_projection_feed_request *ask, uint64_t *offsets, uint32_t *marks,
 	struct rt_errinfo *info);
-/* Fetches the position of the feed's current end into offsets[0..shard_count). Blocks. */
+/* Fetches the position of the feed's current end into offsets[0..shard_count). It is the end of the
+ * node's own replicas, so that a status needs no leader. Blocks. */
 RT_NODISCARD rt_err ac_projection_source_end(struct ac_projection_source *source,
 	uint32_t shard_count, uint64_t *offsets, struct rt_errinfo *info);
 /* Returns the position of the feed's current end as a malloc'd array of offsets. Returns NULL if

@@ -154,6 +154,7 @@ void td_lookup_end(struct td_request *request)
 	size_t size = troupe__read_feed__pack(&read, payload);
 	request->positions.seeks_end = true;
 	request->call.in = (struct pr_call){.kind = TROUPE__KIND__KIND_FEED,
+		.stale = true,
 		.payload = rt_bytes_of(rt_arena_copy(&request->arena, payload, size), size)};
 	td_http_submit_call(request, TD_POSITION_WAIT_MS, true);
 }

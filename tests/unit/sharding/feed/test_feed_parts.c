@@ -39,7 +39,8 @@ struct host {
 static struct {
 	struct t_node t;
 	struct host hosts[HOSTS];
-	uint32_t blind; /* so many lookups find no node */
+	_Atomic uint32_t blind; /* so many lookups find no node */
+	bool stale;             /* the option of the calls */
 } bed;
 
 static uint64_t seed = 0x452821e638d01377u;
@@ -214,6 +215,8 @@ static void begin(const uint32_t held[HOSTS])
 	t_node_open(
 		&bed.t, aggregates, &(struct sh_node_options){.shard_count = SHARDS, .threads = 2});
 	on_worker(open_desks, NULL);
+	bed.blind = 0;
+	bed.stale = false;
 	for (uint32_t i = 0; i < HOSTS; i++) {
 		bed.hosts[i].held = held[i];
 	}
@@ -268,8 +271,9 @@ static void send_ask(
 	uv_sem_init(&ask->answered, 0);
 	assert_true(troupe__read_feed__get_packed_size(request) <= sizeof(ask->bytes));
 	size_t size = troupe__read_feed__pack(request, ask->bytes);
-	ask->call.in = (struct pr_call){
-		.kind = TROUPE__KIND__KIND_FEED, .payload = rt_bytes_of(ask->bytes, size)};
+	ask->call.in = (struct pr_call){.kind = TROUPE__KIND__KIND_FEED,
+		.stale = bed.stale,
+		.payload = rt_bytes_of(ask->bytes, size)};
 	ask->call.done = answered;
 	ask->call.deadline_ms = within_ms;
 	on_worker(submit, ask);
@@ -576,13 +580,75 @@ static void the_end_of_a_replica_that_is_behind_is_that_of_its_leader(void **sta
 	/* Without a leader it is the replica's own end, and not its beginning. */
 	struct seen seen = {.position = "end"};
 	bed.blind = UINT32_MAX;
-	for (int tries = 0; read_page(bed.hosts[0].feed, &request, &seen, 300) != 0; tries++) {
-		assert_true(tries < 20);
-	}
-	bed.blind = 0;
+	assert_int_equal(read_page(bed.hosts[0].feed, &request, &seen, 300), 0);
 	assert_string_equal(seen.position, before.position);
 	assert_int_equal(seen.events, 0);
 	assert_true(seen.stale);
+
+	/* A stale read does not look for leaders, on this node or on another. */
+	bed.blind = 0;
+	bed.stale = true;
+	for (uint32_t host = 0; host < 3; host += 2) {
+		seen = (struct seen){.position = "end"};
+		for (uint32_t shard = 0; shard < SHARDS; shard++) {
+			bed.hosts[2].feed->routes[shard] = 1;
+		}
+		assert_int_equal(read_page(bed.hosts[host].feed, &request, &seen, 0), 0);
+		assert_string_equal(seen.position, before.position);
+	}
+	end();
+}
+
+static void hold_the_rest(void *arg)
+{
+	bed.hosts[2].held = 0x80;
+	look(arg);
+}
+
+static void no_page_is_sent_before_every_shard_has_its_end(void **state)
+{
+	(void)state;
+	static const uint32_t held[HOSTS] = {0x0f, 0x70, 0, 0}; /* nobody has shard 7 yet */
+	begin(held);
+	Troupe__ReadFeed request = TROUPE__READ_FEED__INIT;
+	struct seen seen = {0};
+	struct ask ask;
+	uint64_t at[SHARDS];
+	request.position = (char *)(uintptr_t) "end";
+	request.wait_ms = 60000;
+	send_ask(&ask, bed.hosts[0].feed, &request, 0);
+	while (!is_asked(1, 1)) {
+		sched_yield();
+	}
+	deposit(path_in(5));
+	on_worker(look, NULL);
+	for (bed.blind = 2; bed.blind > 0 && bed.hosts[1].asked == 1;) { /* two more attempts */
+		sched_yield();
+	}
+	on_worker(hold_the_rest, NULL);
+	assert_int_equal(wait_ask(&ask), 0);
+	take_page(&seen, &ask, 0);
+	end_ask(&ask);
+	assert_true(pr_position_parse(seen.position, at, SHARDS));
+	assert_int_equal(at[7], bed.t.node->committed[7]);
+	assert_true(seen.events > 0);
+	end();
+}
+
+static void a_reader_from_the_beginning_does_not_get_the_part_of_one_from_the_end(void **state)
+{
+	(void)state;
+	static const uint32_t held[HOSTS] = {0, ALL, 0, 0};
+	begin(held);
+	Troupe__ReadFeed request = TROUPE__READ_FEED__INIT;
+	const struct seen whole = read_all(bed.t.node->feed, &request);
+	struct seen seen = {.position = "end"};
+	bed.hosts[1].deaf = true; /* The part outlasts its request. */
+	assert_int_equal(
+		read_page(bed.hosts[0].feed, &request, &seen, 100), TROUPE__CODE__CODE_UNAVAILABLE);
+	bed.hosts[1].deaf = false;
+	seen = read_all(bed.hosts[0].feed, &request);
+	assert_same(&seen, &whole);
 	end();
 }
 
@@ -616,9 +682,7 @@ static void a_replica_that_is_behind_looks_for_a_leader_and_then_gives_what_it_h
 	const struct seen before = seen;
 	leave_behind(0);
 	bed.blind = UINT32_MAX;
-	for (int tries = 0; read_page(feed, &request, &seen, 300) != 0; tries++) {
-		assert_true(tries < 20);
-	}
+	assert_int_equal(read_page(feed, &request, &seen, 300), 0);
 	assert_false(seen.more);
 	assert_true(seen.stale);
 	assert_same(&seen, &before);
@@ -822,6 +886,9 @@ int main(void)
 		cmocka_unit_test(another_node_answers_when_one_is_lost),
 		cmocka_unit_test(a_replica_that_is_behind_does_not_end_the_feed),
 		cmocka_unit_test(the_end_of_a_replica_that_is_behind_is_that_of_its_leader),
+		cmocka_unit_test(no_page_is_sent_before_every_shard_has_its_end),
+		cmocka_unit_test(
+			a_reader_from_the_beginning_does_not_get_the_part_of_one_from_the_end),
 		cmocka_unit_test(the_last_page_of_a_replica_without_a_leader_is_stale),
 		cmocka_unit_test(
 			a_replica_that_is_behind_looks_for_a_leader_and_then_gives_what_it_has),
