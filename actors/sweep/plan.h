@@ -85,9 +85,9 @@ struct ac_plan {
 	uint32_t (*shard_of)(uint64_t hash, uint32_t shard_count);
 	const Troupe__Sweeps__Start *request;
 	uint64_t now_ms;
-	uint64_t committed; /* the shard's committed offset; the plan ignores later records */
-	uint64_t began; /* its first value; later patches of this sweep are counted when written */
-	size_t bytes_max; /* memory limit for `entities`; 0 means AC_PLAN_BYTES */
+	uint64_t committed;       /* the shard's committed offset; the plan ignores later records */
+	uint64_t first_committed; /* `committed` before the plan was extended */
+	size_t bytes_max;         /* memory limit for `entities`; 0 means AC_PLAN_BYTES */
 
 	uint64_t next; /* the offset at which the next step begins; 0 before the first */
 	uint64_t upto; /* the last record that is old enough to be swept */
@@ -143,7 +143,7 @@ RT_NODISCARD rt_err ac_plan_describe(struct ac_plan *plan);
 /* Lets a finished survey (ac_plan_survey) continue over newer records, up to the offset
  * `committed`. */
 void ac_plan_extend(struct ac_plan *plan, uint64_t committed);
-/* Adds a patch that changes so many of the entity's events to the sweep's report. */
+/* Adds a patch that changes `events` events of the entity to the sweep's report. */
 void ac_plan_count_patch(struct ac_plan *plan, struct ac_plan_touched *entity, uint64_t events);
 /* Frees everything except the data for the shard's report, such as plan->sagas. */
 void ac_plan_done(struct ac_plan *plan);

@@ -383,7 +383,7 @@ static rt_err survey_note_patch(
 		is_ours |= ac_subjects_have_hash(&plan->subjects,
 			rt_bytes_of(patch->subjects[i].data, patch->subjects[i].len));
 	}
-	if (is_ours && patch->erasure == plan->request->id && offset <= plan->began) {
+	if (is_ours && patch->erasure == plan->request->id && offset <= plan->first_committed) {
 		/* An earlier leader has begun this erasure, and its report is lost. */
 		ac_plan_count_patch(
 			plan, ps_pid_table_put(&plan->touched, record->pid), patch->events);

@@ -126,6 +126,7 @@ static void run_list_entities(struct run *run)
 			name[strcspn(name, "|")] = '/';
 			finding.entity = name;
 			finding.events = entity->events;
+			finding.blocked = entity->is_spared;
 			run->findings[run->finding_count++] = pr_copy(&finding.base, NULL);
 		}
 	}
@@ -569,7 +570,7 @@ static void sweeps_start(
 			.shard_of = sweeps->options.shard_of,
 			.request = request,
 			.committed = shard->tail,
-			.began = shard->tail}};
+			.first_committed = shard->tail}};
 	sweeps->shards[shard->index].run = run;
 	TAILQ_INSERT_TAIL(&sweeps->queue, run, queued);
 	if (TAILQ_FIRST(&sweeps->queue) == run) {

@@ -9,11 +9,13 @@
  * at any time after the second query. A value that a shard does not report stays 0, so that the
  * sweep keeps more records.
  *
- * A checkpoint is saved a moment after its runs have ended. So that an erasure or a deletion can
- * follow a write at once, a sweep with `now` asks again until the checkpoints have passed the events
- * that were committed when it began. After PATIENCE_MS it goes on with what they have passed.
+ * A run takes a moment, and so does saving the checkpoint after it. So that an erasure or a deletion
+ * can follow a write at once, a sweep with `now` asks again until no event from before the job is
+ * ShardStatus.unsaved, or for PATIENCE_MS. The runs may have sent commands during that wait, so both
+ * queries are then repeated once.
  */
 #include <stdio.h>
+#include <string.h>
 
 #include "actors/system/run_rows.h"
 #include "proto/runs.pb-c.h"
@@ -54,13 +56,15 @@ static void answers_take_status(struct sh_sweep_job *job, const Troupe__Runs__Sh
 		(status->unsaved != 0 && status->unsaved <= job->start.committed[status->shard]);
 }
 
-/* Gives the process manager an offset for every shard, which answers_take_status may raise. */
-static void answers_widen(struct sh_sweep_job *job, Troupe__Sweeps__Process *process)
+/* Gives the process manager an offset for every shard, which answers_take_status may raise. Forgets
+ * the answers that are older than the committed offsets. */
+static void answers_begin(struct sh_sweep_job *job, Troupe__Sweeps__Process *process)
 {
 	uint64_t *offsets = sh_sweep_job_alloc(job, job->part_count * sizeof(*offsets));
 	for (size_t i = 0; i < process->n_offsets && i < job->part_count; i++) {
 		offsets[i] = process->offsets[i];
 	}
+	memset(process->answered, 0, process->n_answered * sizeof(*process->answered));
 	process->offsets = offsets;
 	process->n_offsets = job->part_count;
 }
@@ -89,13 +93,18 @@ static void answers_take(void *owner, const struct ac_call *call)
 	}
 	if (job->is_unsaved && rt_thread_now_ms(job->sweeps->port.thread) < job->waits_until_ms) {
 		job->retries++;
+		job->has_waited = true;
 		rt_timer_init(&job->retry, answers_ask_again);
 		rt_timer_start(job->sweeps->port.thread, &job->retry, POLL_MS);
 		return;
 	}
 	job->process = answers_next(&job->start, &job->next_process);
 	if (job->process != NULL) {
-		answers_widen(job, job->process);
+		answers_begin(job, job->process);
+		answers_ask(job);
+	} else if (job->has_waited) {
+		job->has_waited = false;
+		job->waits_until_ms = job->next_process = 0;
 		answers_ask(job);
 	}
 	if (job->parts_left == 0) {
@@ -130,12 +139,12 @@ static void answers_ask(struct sh_sweep_job *job)
 	rt_bytes_free(in.payload);
 }
 
-/* Leaves half of the caller's remaining time for the rest of the job. */
+/* Returns the time PATIENCE_MS from now, but leaves half of the caller's time for the rest of the job. */
 static uint64_t answers_deadline_ms(const struct sh_sweep_job *job)
 {
 	const uint64_t now_ms = rt_thread_now_ms(job->sweeps->port.thread);
-	const uint64_t given_up_ms = job->call != NULL ? job->call->deadline_ms : 0;
-	const uint64_t halfway_ms = given_up_ms != 0 ? (now_ms + given_up_ms) / 2 : UINT64_MAX;
+	const uint64_t deadline_ms = job->call != NULL ? job->call->deadline_ms : 0;
+	const uint64_t halfway_ms = deadline_ms != 0 ? (now_ms + deadline_ms) / 2 : UINT64_MAX;
 	return halfway_ms < now_ms + PATIENCE_MS ? halfway_ms : now_ms + PATIENCE_MS;
 }
 

@@ -81,8 +81,9 @@ struct sh_sweep_job {
 	 * start.processes. */
 	Troupe__Sweeps__Process *process;
 	size_t next_process;
-	bool is_unsaved; /* A checkpoint of `process` has yet to pass an event from before the job. */
-	uint64_t waits_until_ms; /* The job does not wait for that after this time. */
+	bool is_unsaved; /* `process` is still at an event from before the job. */
+	bool has_waited;
+	uint64_t waits_until_ms; /* when the job stops waiting for such events */
 	struct sh_sweep_part *parts;
 	uint32_t part_count, parts_left;
 };

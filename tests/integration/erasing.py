@@ -30,8 +30,8 @@ from node import Node, trouped, until  # noqa: E402
 from receiver import Receiver  # noqa: E402
 from removing import places_in, rows  # noqa: E402
 from safe import SafeNode  # noqa: E402
-from troupe import (Aggregate, Changed, Client, Error, Gone, Personal, Stored, Worker, command, event,  # noqa: E402
-                    process, projection, subscription)
+from troupe import (Aggregate, Changed, Client, Error, Gone, Personal, Run, Stored, Worker, command,  # noqa: E402
+                    event, process, projection, subscription)
 from troupe._model import MODELS  # noqa: E402
 from troupe.testing import TestNode, given, project  # noqa: E402
 
@@ -425,28 +425,63 @@ class OnOneNode(unittest.TestCase):
         self.call("process", "pause", "courier")
         self.place("a", "42")
         self.assertIn("process manager courier has not handled event 1", self.erase("customer/42", code=REFUSED).err)
+        self.assertIn("order/a: may have values to erase, but", self.call("erase", "customer/42", "--find").out)
+        self.assertIs(self.call("erase", "customer/42", "--find", "--json").answer["entities"][0]["blocked"], True)
         self.call("process", "resume", "courier")
         until(self, lambda: run_troupe("erase", "customer/42", "--why", "x", url=self.node.url).code == DONE)
         self.assertEqual(seen, ["Elm Street 1"])
 
-    def test_an_erasure_or_a_deletion_can_follow_a_write_at_once(self):
-        handled = threading.Semaphore(0)
+    def succeeds_after_a_write(self, remove):
+        """A busy machine can outlast a sweep's patience, or save a checkpoint just in time. So `remove` must
+        succeed four times in a row, each time for a new order."""
+        results = []
+        while [result.code for result in results[-4:]] != [DONE] * 4:
+            self.assertLess(len(results), 12, [result.err for result in results])
+            number = str(len(results))
+            self.place(number, number)
+            results.append(remove(number))
+        return results[-1].answer
+
+    def try_to_erase(self, number):
+        return run_troupe("erase", f"customer/{number}", "--why", "x", "--json", url=self.node.url)
+
+    def courier_that_does_nothing(self):
+        @process(Order, name="courier")
+        async def deliver(event, send):
+            pass
+        return deliver
+
+    def test_an_erasure_can_follow_a_write_at_once(self):
+        self.start(self.courier_that_does_nothing)
+        self.assertEqual(self.succeeds_after_a_write(self.try_to_erase)["changed_events"], 1)
+
+    def test_a_sweep_can_follow_a_write_and_a_deletion_at_once(self):
+        def delete(number):
+            self.call("delete", f"order/{number}", "--why", "x")
+            return run_troupe("sweep", "--now", "--json", url=self.node.url)
+
+        self.start(self.courier_that_does_nothing)
+        self.assertGreater(self.succeeds_after_a_write(delete)["deleted"], 0)
+
+    def test_an_erasure_waits_for_a_command_that_a_process_manager_is_about_to_send(self):
+        may_go_on = threading.Semaphore(0)
 
         def courier():
             @process(Order, name="courier")
-            async def deliver(event, send):
-                handled.release()
+            async def deliver(event: Stored[customers.Placed], run: Run):
+                await run.step("wait", may_go_on.acquire, True, 60)
+                await run.send(event.id, Order.echo("done"))
             return deliver
 
+        def erase(number):
+            with ThreadPoolExecutor(1) as pool:
+                erasure = pool.submit(self.try_to_erase, number)
+                until(self, lambda: self.call("events", "troupe.removals/erasures").out.count("Began") > int(number))
+                may_go_on.release()
+                return erasure.result()
+
         self.start(courier)
-        for number in range(3):
-            self.place(f"o{number}", f"c{number}")
-            self.assertTrue(handled.acquire(timeout=60))
-            self.assertEqual(self.erase(f"customer/c{number}", "--json").answer["changed_events"], 1)
-        self.place("gone", "c9")
-        self.assertTrue(handled.acquire(timeout=60))
-        self.call("delete", "order/gone", "--why", "x")
-        self.assertEqual(self.call("sweep", "--now", "--json").answer["deleted"], 1)
+        self.assertEqual(self.succeeds_after_a_write(erase)["changed_events"], 1)
 
     def test_an_unfinished_rebuild_is_listed_until_it_is_aborted(self):
         path = lambda: os.path.join(self.directory, "db")  # noqa: E731

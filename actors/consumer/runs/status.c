@@ -79,19 +79,32 @@ static void sum_add_run(struct sum *sum, const struct ac_run *run, Troupe__Runs_
 	status->waiting -= run->stored == AC_RUN_QUEUE_WAITING && status->waiting > 0;
 }
 
+/* Returns true if the run has changes to commit, or is on its way to its end, a sleep or a wait. */
+static bool sum_run_will_be_saved(const struct ac_run *run)
+{
+	const bool is_advancing = ac_manager_is_active(run->partition->manager) && run->is_holder &&
+				  run->head.failures == 0 && !ac_run_is_retrying(run);
+	return is_advancing || run->is_dirty || run->is_committing ||
+	       (run->is_in_window && ac_run_has_ended(run));
+}
+
+/* Returns ShardStatus.unsaved. */
 static uint64_t sum_first_unsaved(const struct ac_partition *partition)
 {
-	const struct ac_run *first = TAILQ_FIRST(&partition->window);
+	const bool reads = ac_manager_is_active(partition->manager) &&
+			   !ac_manager_is_full(partition->manager) &&
+			   partition->copy_of.name[0] == '\0';
+	const struct ac_run *run;
+	uint64_t first = UINT64_MAX;
 	if (partition->durable < partition->checkpoint.offset) {
-		return partition->durable + 1;
+		first = partition->durable + 1;
+	} else if (reads && partition->read < partition->shard->shard->committed) {
+		first = partition->read + 1;
 	}
-	if (!ac_manager_is_active(partition->manager) && partition->flush_ms == UINT64_MAX) {
-		return 0;
+	TAILQ_FOREACH (run, &partition->runs, in_partition) {
+		first = run->offset < first && sum_run_will_be_saved(run) ? run->offset : first;
 	}
-	if (first != NULL) {
-		return first->offset;
-	}
-	return partition->read < partition->shard->shard->committed ? partition->read + 1 : 0;
+	return first == UINT64_MAX ? 0 : first;
 }
 
 static void sum_add_partition(struct sum *sum, const struct ac_partition *partition)

@@ -122,7 +122,15 @@ static void sweeping_take_findings(struct sweeping *sweeping, const Troupe__Swee
 			pr_buffer_str(out, out->size > 0 ? ",{" : "{");
 			pr_json_text(out, "entity", found->entity);
 			pr_json_uint(out, "events", found->events);
+			if (found->blocked) {
+				pr_json_bool(out, "blocked", true);
+			}
 			pr_buffer_str(out, "}");
+		} else if (found->blocked) {
+			tr_escape_printf(out,
+				"%s: may have values to erase, but cannot be changed yet",
+				found->entity);
+			pr_buffer_str(out, "\n");
 		} else {
 			tr_escape_printf(out, "%s: %" PRIu64 " events have values to erase",
 				found->entity, found->events);
