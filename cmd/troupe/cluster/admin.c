@@ -152,7 +152,7 @@ static void drain_warn_of_few_nodes(const struct tr_topology *topology, uint64_t
 	if (up < remaining && up < topology->replication) {
 		tr_terminal_error("warning: %" PRIu64 " of the %" PRIu64
 				  " remaining nodes are up, too few for %" PRIu64
-				  " replicas, so one more failure can cost the quorum. Start the "
+				  " replicas, so the shards will survive fewer failures. Start the "
 				  "others, or keep this node: troupe cluster drain %" PRIu64
 				  " --cancel",
 			up, remaining, topology->replication, node);
