@@ -81,6 +81,8 @@ class Site(unittest.TestCase):
                 if not link.scheme and not (target.exists() and (
                         not link.fragment or urllib.parse.unquote(link.fragment) in read(target).ids)):
                     broken.append(f"{page.name}: {link.geturl()}")
+        broken += [page.name for page in self.folder.glob("javadoc/**/*.html")
+                   if "invalid reference" in page.read_text()]
         self.assertEqual(sorted(broken), [])
 
     def test_no_markdown_is_left_unrendered(self):

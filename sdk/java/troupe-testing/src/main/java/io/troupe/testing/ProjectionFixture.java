@@ -16,7 +16,7 @@ public final class ProjectionFixture implements AutoCloseable {
     private final EventLog log;
     private final Database db;
 
-    /** Connects, and runs the setup of an instance of a {@link Projection}. */
+    /** Connects, and runs the setup of an instance of a {@link io.troupe.Projection}. */
     public ProjectionFixture(Object projection, String url) {
         ProjectionModel found = ProjectionModel.of(projection, () -> DriverManager.getConnection(url));
         model = found.consumer();
@@ -31,7 +31,7 @@ public final class ProjectionFixture implements AutoCloseable {
         return this;
     }
 
-    /** Applies events of an entity, which may include {@link Deleted} and {@link Changed}. */
+    /** Applies events of an entity, which may include {@link io.troupe.Deleted} and {@link io.troupe.Changed}. */
     public ProjectionFixture given(Class<?> aggregate, String id, Object... events) {
         for (Object event : events) {
             Message stored = new Message(log.append(aggregate, id, event).toArray());

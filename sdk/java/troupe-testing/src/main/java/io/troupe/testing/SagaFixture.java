@@ -33,13 +33,15 @@ public final class SagaFixture {
     /** Is returned by a replaced task whose attempt takes simulated time. The outcome is a result or an exception. */
     public record Slow(Duration takes, Object outcome) {}
 
-    /** Begins a test of an instance of a {@link ProcessManager}. */
+    /** Begins a test of an instance of a {@link io.troupe.ProcessManager}. */
     public SagaFixture(Object processManager) {
         process = ProcessModel.of(processManager);
         log = new EventLog(process.consumer());
     }
 
-    /** Gives a command a reply, or makes it fail if the response is a {@link Refused}. The run must send it. */
+    /**
+     * Gives a command a reply, or makes it fail if the response is a {@link io.troupe.Refused}. The run must send it.
+     */
     public SagaFixture responding(Part<?> command, Object response) {
         checkUnstarted();
         responses.put(command, response);

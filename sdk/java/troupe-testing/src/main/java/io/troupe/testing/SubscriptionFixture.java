@@ -19,7 +19,7 @@ public final class SubscriptionFixture {
     private final EventLog log;
     private final List<Message> events = new ArrayList<>();
 
-    /** Begins a test of an instance of a {@link Subscription}. */
+    /** Begins a test of an instance of a {@link io.troupe.Subscription}. */
     public SubscriptionFixture(Object subscription) {
         batches = new Batches(subscription);
         log = new EventLog(batches.model());
@@ -31,7 +31,7 @@ public final class SubscriptionFixture {
         return this;
     }
 
-    /** Adds events of an entity, which may include {@link Deleted} and {@link Changed}. */
+    /** Adds events of an entity, which may include {@link io.troupe.Deleted} and {@link io.troupe.Changed}. */
     public SubscriptionFixture given(Class<?> aggregate, String id, Object... added) {
         Stream.of(added)
                 .map(event -> new Message(log.append(aggregate, id, event).toArray()))
