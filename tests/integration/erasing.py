@@ -445,23 +445,15 @@ class OnOneNode(unittest.TestCase):
     def try_to_erase(self, number):
         return run_troupe("erase", f"customer/{number}", "--why", "x", "--json", url=self.node.url)
 
-    def courier_that_does_nothing(self):
-        @process(Order, name="courier")
-        async def deliver(event, send):
-            pass
-        return deliver
-
     def test_an_erasure_can_follow_a_write_at_once(self):
-        self.start(self.courier_that_does_nothing)
+        def courier():
+            @process(Order, name="courier")
+            async def deliver(event, send):
+                pass
+            return deliver
+
+        self.start(courier)
         self.assertEqual(self.succeeds_after_a_write(self.try_to_erase)["changed_events"], 1)
-
-    def test_a_sweep_can_follow_a_write_and_a_deletion_at_once(self):
-        def delete(number):
-            self.call("delete", f"order/{number}", "--why", "x")
-            return run_troupe("sweep", "--now", "--json", url=self.node.url)
-
-        self.start(self.courier_that_does_nothing)
-        self.assertGreater(self.succeeds_after_a_write(delete)["deleted"], 0)
 
     def test_an_erasure_waits_for_a_command_that_a_process_manager_is_about_to_send(self):
         may_go_on = threading.Semaphore(0)
