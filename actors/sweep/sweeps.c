@@ -488,6 +488,7 @@ static Troupe__Sweeps__Shard run_report(struct run *run)
 	}
 	if (run != NULL && run->stage == RUN_ENDED && run->result != RT_OK) {
 		report.error = (char *)(uintptr_t)rt_errinfo_text(&run->plan.info, run->result);
+		report.before_failure = &run->plan.counts;
 	} else if (run != NULL && run->stage == RUN_ENDED) {
 		report.sweep = run->end;
 		report.counts = &run->plan.counts;

@@ -784,15 +784,16 @@ class InACluster(cluster.ClusterTest):
         node = self.start(1)[0]
         self.secrets(1)
 
-        def rewrite(id):
+        def rewrite(id, field="counts"):
             """Sends what `troupe erase` sends, and sends again to a leader that does not know the erasure."""
             request = {"id": id, "now": True, "why": "x", "subjects": ["account/a-0"]}
 
             def report():
                 shards = self.send("$sweeps/all", "Rewrite", request)["reply"]["shards"]
-                return {(int(shard.get("id", 0)), shard["state"]) for shard in shards} == {(id, "done")} and shards
+                return all(int(shard.get("id", 0)) == id and shard["state"] in ("done", "failed")
+                           for shard in shards) and shards
 
-            counts = [shard["counts"] for shard in until(self, report)]
+            counts = [shard[field] for shard in until(self, report) if field in shard]
             return [sum(int(one.get(name, 0)) for one in counts) for name in ("changed", "changed_events")]
 
         self.assertEqual(rewrite(7), [1, 1])
@@ -800,6 +801,10 @@ class InACluster(cluster.ClusterTest):
         node.start()
         self.assertEqual(rewrite(7), [1, 1])
         self.assertEqual(rewrite(8), [0, 0])
+        node.kill9()
+        node.args = [*node.args, "--disk-reserve", "16000G"]
+        node.start()
+        self.assertEqual(rewrite(7, "before_failure"), [1, 1])
 
     def test_a_node_that_was_away_and_a_new_node_bring_nothing_back(self):
         nodes = self.start(3)

@@ -210,6 +210,10 @@ static void sweeping_take_result(struct sweeping *sweeping, const Troupe__Sweeps
 	if (shard->sweep != 0) {
 		sweeping->sweeps[shard->shard] = shard->sweep;
 	}
+	if (shard->before_failure != NULL) {
+		sweeping->counts.changed += shard->before_failure->changed;
+		sweeping->counts.changed_events += shard->before_failure->changed_events;
+	}
 	if (shard->counts == NULL) {
 		sweeping->left[LEFT_NODES] = sweeping->left[LEFT_ENTITIES] = true;
 		sweeping->code = TR_FAIL(
