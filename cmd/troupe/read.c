@@ -242,9 +242,9 @@ static enum tr_exit cli_read_take_page(struct reading *reading, const struct tro
 	if (!is_page || !print_page(reading, body, &page)) {
 		return tr_client_malformed();
 	}
-	if (page.stale && !reading->options->follow) {
+	if (page.stale) {
 		tr_terminal_error(
-			"warning: the feed may lack the newest events, because the node cannot "
+			"warning: the end of the feed may be out of date, because the node cannot "
 			"reach the leader of every shard; see troupe cluster status");
 	}
 	reading->next_seq = page.next_seq;

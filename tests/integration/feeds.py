@@ -274,13 +274,17 @@ class ManyNodes(ClusterTest):
 
         read = self.call("feed", url=last.url)
         self.assertEqual(len(read.lines), 1)
-        self.assertEqual(read.err.count("warning: the feed may lack the newest events"), 1)
+        self.assertEqual(read.err.count("warning: the end of the feed may be out of date"), 1)
         self.assertIs(last_page_over_http()["stale"], True)
+        with Events(last, "/v1/feed?announce=true") as stream:
+            self.assertEqual(stream.take(1), [{"stale": True}])
         with Client(last.url) as client:
+            with self.assertLogs("troupe", "WARNING"):
+                client.page(position="end", wait=0.01)
             self.assertTrue(client.page(position="end").stale)
             with self.assertLogs("troupe", "WARNING") as logged:
                 self.assertEqual(len(list(client.feed(follow=False))), 1)
-            self.assertRegex("".join(logged.output), "the feed may lack the newest events")
+            self.assertRegex("".join(logged.output), "the end of the feed may be out of date")
             self.nodes[1].start()
             until(self, lambda: not client.page(position="end").stale)
         until(self, lambda: "stale" not in last_page_over_http())

@@ -210,14 +210,15 @@ static void end_record(struct td_request *request, const struct pr_event *event)
 }
 
 /* Tells the client, once, that the stream has reached the end of the feed. */
-static void say_caught_up(struct td_request *request)
+static void say_caught_up(struct td_request *request, bool is_stale)
 {
 	struct td_sse *stream = request->stream;
 	if (!stream->caught_up) {
 		stream->caught_up = true;
 		pr_buffer_str(&request->http.text, ": caught up\n\n");
 		if (request->announces) {
-			pr_buffer_str(&request->http.text, "event: caught-up\ndata: {}\n");
+			pr_buffer_printf(&request->http.text, "event: caught-up\ndata: {%s}\n",
+				is_stale ? "\"stale\":true" : "");
 			put_id(request, stream->position);
 		}
 	}
@@ -271,7 +272,7 @@ static bool show_page(struct td_request *request, struct rt_bytes body)
 	}
 	move_to(stream, page.position);
 	if (!page.more) {
-		say_caught_up(request);
+		say_caught_up(request, page.stale);
 	}
 	return true;
 }
@@ -312,7 +313,7 @@ static void sse_begin(struct td_request *request)
 	pr_buffer_str(&request->http.text, "retry: 1000\n");
 	put_id(request, stream->position);
 	if (from_now || (!page.more && pr_page_next(&rest, &event) == 0)) {
-		say_caught_up(request);
+		say_caught_up(request, page.stale);
 	}
 }
 

@@ -73,6 +73,12 @@ def _type_first(type: Source, id: object) -> None:
         raise TypeError(f"the type comes first, then the entity's id: write ({id.__name__}, {type!r:.80})")
 
 
+def _warn_if_stale(page: Page) -> None:
+    if page.stale:
+        log.warning("the end of the feed may be out of date, because the node cannot reach the leader of every"
+                    " shard; see troupe cluster status")
+
+
 def _call(type: str, id: Id = "", name: str = "", payload: bytes = b"") -> bytes:
     return wire.text(2, type) + wire.text(3, checked_id(id)) + wire.text(4, name) + wire.blob(5, payload)
 
@@ -455,7 +461,9 @@ class AsyncClient:
     async def _page(self, filter: bytes, position: str, wait: float, insist: bool = True) -> Page:
         position = position.strip()
         if position == "end" and wait:  # A repeat of a long poll from "end" would miss what came in between.
-            position = (await self._page(filter, position, 0, insist)).position
+            end = await self._page(filter, position, 0, insist)
+            _warn_if_stale(end)
+            position = end.position
         request = wire.text(1, position) + filter + wire.number(5, int(wait * 1000)) + wire.number(12, 1)
         page = await self._read(wire.FEED, wire.blob(5, request), wait, insist)
         for event in page.events:
@@ -467,9 +475,7 @@ class AsyncClient:
         filter, page = interest.filter + _narrowed(id, part, parts, shards), Page([], position, True)
         while page.more or follow:
             page = await self._page(filter, page.position, _POLL if follow else 0, follow)
-            if page.stale:
-                log.warning("the feed may lack the newest events, because the node cannot reach the leader of every "
-                            "shard; see troupe cluster status")
+            _warn_if_stale(page)
             yield page
 
     async def _event_pages(self, type: Source, id: Id, seq: int | None, follow: bool, stale: bool,

@@ -127,8 +127,8 @@ export const BACKWARD_PAGE = 200;
 export const HOLD_MS = 5000;
 /** @internal The warning for a feed whose last page is marked as stale. */
 export const STALE_FEED =
-  "the feed may lack the newest events, because the node cannot reach the leader of every shard; " +
-  "see troupe cluster status";
+  "the end of the feed may be out of date, because the node cannot reach the leader of every" +
+  " shard; see troupe cluster status";
 /** @internal The names of `CallOptions`. */
 export const CALL = ["timeoutMs", "signal", "traceparent"];
 /** A read that passed over one of these would give other events or another state than its caller means. */

@@ -324,7 +324,7 @@ export class Client {
         const data = name === DELETED ? undefined : dataOf(targets.get(type) ?? "", event);
         yield { ...event.envelope, data, position };
       }
-      if (page.stale && !options.follow) standardError.warn(STALE_FEED);
+      if (page.stale) standardError.warn(STALE_FEED);
       if (!page.more && !options.follow) return;
       from = page.position;
       page = await this.page([...targets.keys()], { ...options, from }, options.follow ? POLL_MS : 0);

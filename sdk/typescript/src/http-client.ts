@@ -330,7 +330,7 @@ export class Client {
         const position = event === page.events.at(-1) ? page.position : from;
         if (target) yield { ...(eventOf(target, event) as StoredEvent), position };
       }
-      if (page.stale && !follow) standardError.warn(STALE_FEED);
+      if (page.stale) standardError.warn(STALE_FEED);
       if (!page.more && !follow) return;
       from = page.position;
     }

@@ -18,6 +18,6 @@ for (const [name, feed] of [
     } finally {
       process.stderr.write = write;
     }
-    assert.match(logged, /^\S+ warn the feed may lack the newest events[^\n]*\n$/);
+    assert.match(logged, /^\S+ warn the end of the feed may be out of date[^\n]*\n$/);
   });
 }

@@ -32,7 +32,11 @@ public final class Feed {
     /** Resumes at the position of an earlier page, instead of the beginning. "end" skips the events so far. */
     public Feed from(String position) {
         // A retried long poll from "end" would miss what came in between, so the end is fixed here.
-        start = position.strip().equals("end") ? read("end", 0, false).position() : position.strip();
+        start = position.strip();
+        if (start.equals("end")) {
+            start = read(start, 0, false).position();
+            warnIfStale();
+        }
         return this;
     }
 
@@ -86,10 +90,8 @@ public final class Feed {
     /** Returns the events so far. Logs a warning if their end {@link #isStale is stale}. */
     public Stream<Stored<Object>> stream() {
         return events(page -> {
-            if (!page.more && stale) {
-                LoggerFactory.getLogger(Feed.class)
-                        .warn("the feed may lack the newest events, because the node cannot reach the leader of every"
-                                + " shard; see troupe cluster status");
+            if (!page.more) {
+                warnIfStale();
             }
             return page.more ? read(page.position, 0, false) : null;
         });
@@ -108,6 +110,14 @@ public final class Feed {
     private Stream<Stored<Object>> events(UnaryOperator<Page> advance) {
         return Stream.iterate(new Page(List.of(), start, true), Objects::nonNull, advance)
                 .flatMap(page -> page.events.stream());
+    }
+
+    private void warnIfStale() {
+        if (stale) {
+            LoggerFactory.getLogger(Feed.class)
+                    .warn("the end of the feed may be out of date, because the node cannot reach the leader of every"
+                            + " shard; see troupe cluster status");
+        }
     }
 
     private Page read(String position, long waitMs, boolean follows) {

@@ -137,7 +137,7 @@ class ClusterTest {
             until("the feed is whole", () -> !feed.next(Duration.ZERO).more() && !feed.isStale());
             nodes.get(1).destroyForcibly();
             until("the feed is stale", () -> feed.stream().toList().isEmpty() && feed.isStale());
-            assertFalse(logged("the feed may lack the newest events").isEmpty());
+            assertFalse(logged("the end of the feed may be out of date").isEmpty());
         }
     }
 
