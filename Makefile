@@ -93,6 +93,7 @@ CC_tsan       := clang
 CC_ubsan      := clang
 CC_cov        := clang
 CFLAGS_debug   := -O0 -DRT_DEBUG
+# -flto gains nothing measurable, and takes a minute for each program.
 CFLAGS_release  = -O2 -fPIE $(HARDENING)
 LDFLAGS_release := -pie -Wl,-z,relro,-z,now
 # Of unit tests and fuzzers alike: what guides those costs the tests little, and a second build a lot.

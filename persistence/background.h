@@ -6,6 +6,10 @@
  * less, the journal would fill up or RocksDB would stop accepting files, and the writer would stall
  * for as long as other processes keep the cores busy.
  *
+ * A compaction of command ids also rests four fifths of the time, and less when files pile up. With
+ * a low priority alone it costs a third of the rate of commands, and a setting of RocksDB's rate
+ * limiter suits only one machine and load.
+ *
  * Threads: any thread may call these functions.
  */
 #ifndef PERSISTENCE_BACKGROUND_H

@@ -7,6 +7,9 @@
  * six digits that identify the history of the log; they differ if a store was restored from a
  * backup and then diverged. Mark 0 means unknown, and is omitted.
  *
+ * A mark comes from a Raft term and not from an id of the store, so nobody has to notice a restore,
+ * and earlier positions stay valid.
+ *
  * Threads: any thread may call these functions. They allocate no memory.
  */
 #ifndef PROTO_POSITION_H

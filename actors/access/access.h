@@ -3,6 +3,9 @@
  * (who did what, and who was refused), and the time of its last backup. Their messages are in
  * access.proto.
  *
+ * The client generates a new token, so its secret is in no command or response, and adding it can
+ * be retried.
+ *
  * Purity: like all aggregates, they use no clock, randomness or I/O.
  * Limits: see the constants below. An expired or revoked token stays in the table until its space
  *         is needed, so that a caller who still presents the token is told why it does not work.

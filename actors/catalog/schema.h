@@ -13,6 +13,9 @@
  *   schema_personal.c  checks the personal fields of a declaration
  *   schema_advice.c    explains an incompatibility, and suggests the code that fixes it
  *
+ * A release number in each record would be no substitute: checking the payloads also protects data
+ * that is already stored, and older packages.
+ *
  * Threads: any thread.
  */
 #ifndef ACTORS_CATALOG_SCHEMA_H

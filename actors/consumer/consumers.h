@@ -12,6 +12,10 @@
  * manager's commands take effect once, the position stored in a projection's database fences the
  * projection, and the registry is written with optimistic concurrency.
  *
+ * One home feeds a whole consumer, because causal order, rebuilds and Kafka transactions need one
+ * place. Outlets and subscriptions are projections whose position the service stores, so they share
+ * the code for ordering, failover, lag and alerts.
+ *
  * Threads: call ac_consumers_new and ac_consumers_free while the group's thread is not running, and
  *          everything else on that thread, unless a function says otherwise.
  * Cost:    none before the first call, and no timer runs while there is no consumer.

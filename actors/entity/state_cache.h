@@ -7,6 +7,10 @@
  *
  *   CLOSED --ac_state_cache_open--> LOADING --the file is indexed--> OPEN --any doubt--> CLOSED
  *
+ * The states are not snapshots, because a write to RocksDB costs as much as the reads that it
+ * saves, and a cache needs no sync or migration. No entity is loaded in advance: hot entities are
+ * called first anyway, and preloading would use the same cores.
+ *
  * Threads: the thread that owns the shard. Reader threads write, load and compact the file, in one
  *          job at a time.
  * Limits:  the indexes of a thread's shards take up to a third of its memory_max, and count

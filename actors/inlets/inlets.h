@@ -5,6 +5,10 @@
  * That choice only saves work. The messages' command ids make it harmless if two nodes run an inlet,
  * or if its position goes back.
  *
+ * The positions are in shard 0, because a restore would contradict offsets in Kafka. Command ids
+ * deduplicate the messages, since their index exists anyway. A mapper is an aggregate without
+ * events, so it gets routing, batching, releases and permissions in every language.
+ *
  * Threads: the thread of the shard, which must lead.
  */
 #ifndef ACTORS_INLETS_INLETS_H

@@ -7,6 +7,11 @@
  * are due within seconds, read a page at a time, and those whose records are not indexed yet. Every
  * change to a timer is a record in the log, so the next leader needs nothing from this one.
  *
+ * A timer is a field of a record and not an event, so feeds hold only business events, and firing
+ * once does not depend on command ids. Since effects are timers, a dead destination is only a queue
+ * on disk. Each failed attempt is stored, with a copy of the request, so that its backoff survives
+ * a failover.
+ *
  * Threads: call ac_timers_open and ac_timers_free while the shard's thread is not running, and
  *          everything else on that thread.
  * Limits:  each queue has a bound on its calls in flight and on its timers in memory. The indexer's

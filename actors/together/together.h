@@ -10,6 +10,9 @@
  * Locks and verdicts are rows in the store (persistence/together.h), and a leader keeps all of its
  * shard's rows in memory.
  *
+ * Command ids expire, so a shard asks the sender before it decides a part that it may have
+ * forgotten.
+ *
  * Threads: one struct for each shard thread. Call ac_together_new and ac_together_free while that
  *          thread is not running, and everything else on it.
  * Limits:  each shard bounds the number and bytes of its transactions; further ones get BUSY.

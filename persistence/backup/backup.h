@@ -13,6 +13,11 @@
  * continue it as well. It is written while new parts are added. There are two kinds: a merged file
  * (merge.h), and a full copy, which begins a set once a new part has adopted it.
  *
+ * All sets share one directory, so that an older `troupe restore` stops instead of silently
+ * restoring the first set, and jobs for rclone and rsync keep working. The newest part lists the
+ * sets that are kept, so there is no index file that changes. A bucket has no lease for its writer,
+ * so no clock is needed, and a replaced machine need not wait.
+ *
  * Threads:    one thread for each handle. A writer locks a local backup; in a bucket, the first
  *             writer of a number wins. Readers and writers of substitutes need no lock.
  * Durability: a part is synced when ps_backup_finish returns.

@@ -3,6 +3,8 @@
  * rows, which it writes in sorted chunks. It also writes snapshots. To stage a record means to
  * queue it for this thread.
  *
+ * Writing these rows with the synced records would cost several times as much.
+ *
  * Threads: stage and flush on the thread that owns the shard, in offset order for each shard.
  * Memory:  staging copies what the indexer needs, and passes it on in blocks.
  * Limits:  a chunk is written at PS_CHUNK_RECORDS records, or when it is old (chunk_age.h). With

@@ -1,6 +1,9 @@
 /*
  * timer_write.h - turns the timers of committed records into RocksDB rows. Private to this module.
  *
+ * A timer's old row is deleted when the new one is written, so resets leave no garbage, and
+ * listings are accurate.
+ *
  * Order:   a shard's records must be passed in offset order. Repeating the work from any earlier
  *          record, as after a crash, gives the same rows.
  * Threads: one thread at a time for each shard.

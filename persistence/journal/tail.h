@@ -2,6 +2,9 @@
  * tail.h - a shard's tail: the locations of its records that are in the journal and not yet in
  * RocksDB. Private to this module.
  *
+ * The records are read from the journal's files and not kept as copies, because the page cache
+ * holds them, and can evict them.
+ *
  * Memory:  eight bytes for each record, bounded by the journal's size (checkpoint.h).
  * Threads: use a tail under the store's lock `tails`.
  */

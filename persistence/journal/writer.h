@@ -7,6 +7,8 @@
  * may also cut (truncate) or wipe a shard's log (store.h). The entries of one shard apply in the
  * order in which they were added, across all rounds.
  *
+ * So the latency is one sync on an idle node, and the disk's bandwidth limits a busy one.
+ *
  * Threads:    a round is acquired, filled, submitted and released on its shard thread, where `done`
  *             runs too.
  * Order:      the rounds of one thread complete in the order of submission.

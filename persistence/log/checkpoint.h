@@ -8,6 +8,9 @@
  * rewrites them. A tail that is uncommitted, or too short for a file, is rewritten at the end of
  * the journal instead.
  *
+ * Unlike with RocksDB's own flushes, a record is compressed only once, and the write rate stays
+ * even. Because short tails are rewritten, an idle shard costs neither files nor old segments.
+ *
  * Order:   the files are ingested, the tails shrink, the journal's new start is saved in RocksDB,
  *          and only then are segments dropped.
  * Limits:  the writer waits while the journal has grown by two checkpoints' worth. The journal and

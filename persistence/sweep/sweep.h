@@ -10,6 +10,9 @@
  * placeholders. Such a log is consistent only once it has applied the sweep itself, so placeholders
  * and changed records name that sweep in ps_record.needs_sweep.
  *
+ * Because the leader lists the records, replicas need neither its clock nor the user's code, and
+ * cannot disagree.
+ *
  * Threads: any thread.
  */
 #ifndef PERSISTENCE_SWEEP_SWEEP_H

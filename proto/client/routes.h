@@ -10,6 +10,8 @@
  * While an entity's previous call has no response, its next call goes to the same destination. So
  * the calls of one entity stay in order when a route changes.
  *
+ * Learning routes from responses needs no permission, polling or coordinator.
+ *
  * Threads: call these functions under the client's lock, except pr_routes_init and pr_routes_hash.
  * Limits:  PR_ROUTES_MAX routes. A route that has lost its connection is reused for a new leader.
  */

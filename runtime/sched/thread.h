@@ -4,6 +4,8 @@
  * A node runs its shards on such threads. Each piece of state belongs to one thread, so it needs no
  * lock. Any other thread reaches that state by a post: a callback that runs on the owning thread.
  *
+ * An idle thread sleeps until wake.h wakes it, because a sync takes longer than any useful spin.
+ *
  * Threads: rt_system_* may be called from any thread. rt_thread_* and rt_timer_* must be called on
  *          the given thread, unless their comment says otherwise.
  * Order:   the posts from one thread to one rt_thread run in the order in which they were made.

@@ -8,6 +8,9 @@
  * *table* (a ClusterTable: members, placements and leaders) to every node. Shards elect leaders and
  * serve without the coordinator.
  *
+ * The coordinator writes only targets, so neither it nor a group's leader must remember its
+ * progress when it fails.
+ *
  * Threads: the shard thread that owns the meta group.
  * Memory:  bounded by the number of nodes times the number of groups.
  */

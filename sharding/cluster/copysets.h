@@ -8,6 +8,8 @@
  * current targets, so that the nodes which share the fewest groups with outsiders stay together.
  * They then stay the same until the nodes, their zones or the number of replicas change; if each
  * plan derived them anew, two choices could undo each other's moves forever.
+ *
+ * Since they are not stored, older nodes can read the coordinator's state.
  */
 #ifndef SHARDING_CLUSTER_COPYSETS_H
 #define SHARDING_CLUSTER_COPYSETS_H

@@ -6,6 +6,9 @@
  * payloads are always the protobuf messages Search and Found (find.proto), even if the call asks
  * for JSON. Troupe's internal entities are never found.
  *
+ * A search is told what its caller may read. If the hits were filtered afterwards, cursors and page
+ * sizes would reveal hidden entities.
+ *
  * Threads: a shard thread. One low-priority job on a reader thread reads the store.
  * Limits:  one step of a text search reads at most SH_FIND_LOOKS records or SH_FIND_BYTES of a
  *          shard. A search by id reads the records that are not indexed yet, and `limit` rows of

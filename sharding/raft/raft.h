@@ -12,6 +12,8 @@
  * then takes no part until the others have committed a *fence*, an entry newer than all that it
  * can have forgotten (docs/replication.md).
  *
+ * The core holds no records, so that the limits on bytes stay in the replica.
+ *
  * Purity:  the core has no clock, I/O, threads or random source. Times are milliseconds of the
  *          caller's monotonic clock; an older time counts as the newest time seen.
  * Threads: one.

@@ -15,6 +15,9 @@
  * and idle. The group after the last shard is the *meta group*, which stores the cluster's own
  * entities. Its leader runs the coordinator.
  *
+ * An empty replica costs 2 KB, and saves a life cycle for a node that is no member. A node that
+ * cannot read a shard's events does not lead that shard, or it would decide on incomplete states.
+ *
  * Threads: call sh_region_open and sh_region_free while the shard threads are not running, and
  *          everything else on the region's thread.
  */

@@ -1,6 +1,8 @@
 /*
  * compress.h - compresses and decompresses one frame with Zstandard.
  *
+ * Only frames with old records are compressed, because commands wait for the others.
+ *
  * Threads: any thread.
  * Limits:  a frame expands to at most SH_COMPRESS_RATIO_MAX times its size on the wire, so that one
  *          read from a socket allocates a bounded amount of memory.

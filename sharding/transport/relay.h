@@ -10,6 +10,8 @@
  * connection, so there are no loops. Releases before 0.18.0 ignore probes, so nothing is relayed to
  * them.
  *
+ * Moving the leaders away from a broken link would leave a replica behind.
+ *
  * Threads: any thread may send through the struct sh_wire that sh_relay_wire returns. The other
  *          functions must not run concurrently.
  * Order:   a change of route is reported as a disconnect and a reconnect, because frames on the old

@@ -8,6 +8,9 @@
  * peer is silent for silence_ms, all its lanes are closed. With `security` every connection uses
  * TLS, and both sides present a certificate and prove an identity.
  *
+ * The sockets are not nng's, so that a node knows each connection's peer, sees backpressure, and
+ * switches threads less often.
+ *
  * Threads:  any thread may call any function. The port's callbacks run on the transport's own
  *           thread, and `receive` also inside sh_transport_take, but never two at once. A callback
  *           must not block, or call sh_transport_take or sh_transport_close.

@@ -13,6 +13,9 @@
  * them, and looks at the slots again when all have completed. The first write of a slot wins, so
  * after a write the slot may hold the entry of another sender.
  *
+ * The entries are replies of command ids and not events, so they appear in no feed, and expire with
+ * those ids.
+ *
  * Threads: the thread of the port that ac_journal_init gets.
  */
 #ifndef ACTORS_CONSUMER_PROCESS_JOURNAL_H

@@ -11,6 +11,9 @@
  * A "foreign" operation is one that the function requested after waiting for something that is not
  * stored, such as its language's own timer. A replay waits for the function to request it again
  * before delivering later outcomes, so that a race against such a timer has the same winner again.
+ *
+ * Matching by content costs a row for each command. But unlike an id from the command's position or
+ * hash, it detects a changed command instead of sending it twice, and the ids stay compatible.
  */
 #include "actors/call/together_calls.h"
 #include "actors/consumer/runs/runs_core.h"

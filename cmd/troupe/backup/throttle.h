@@ -1,4 +1,9 @@
-/* throttle.h - decides how long a backup pauses between pages, from the node's CPU use. */
+/*
+ * throttle.h - decides how long a backup pauses between pages, from the node's CPU use.
+ *
+ * A low priority in the node would be no substitute, because a starved thread may hold a lock that
+ * commands need.
+ */
 #ifndef CMD_TROUPE_BACKUP_THROTTLE_H
 #define CMD_TROUPE_BACKUP_THROTTLE_H
 

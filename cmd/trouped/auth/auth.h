@@ -7,6 +7,11 @@
  * the waiting reads of revoked tokens, and writes the audit log. A principal is a cached token with
  * its parsed permissions.
  *
+ * The node that receives a call checks it, and not the leader: one place serves RPC and HTTP, and
+ * nodes trust each other anyway. The audit log is written after the call, so that an operator can
+ * act while the coordinator is down. Tokens pass through too many buffers to wipe them, so a node
+ * with secrets writes no core dump instead.
+ *
  * Threads:  call open, stop and free from one thread. Only one thread at a time may use a
  *           td_auth_state. Any thread may call the rest.
  * Memory:   the principal of a JWT is reference-counted. A td_caller that td_auth_identify has set

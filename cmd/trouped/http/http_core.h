@@ -9,6 +9,9 @@
  * never delay a shard. A health probe on a connection of its own never leaves the accept loop, and
  * is answered even if a shard thread is stuck.
  *
+ * Serving commands and queries on the shard threads saves two hand-overs, and lets HTTP use all
+ * cores.
+ *
  * Threads: a struct td_http_loop belongs to its thread. The fields of struct td_http_server are
  *          grouped by the threads that write them.
  */

@@ -8,6 +8,9 @@
  * non-ASCII bytes are written as %XX. The parser also accepts the unescaped ids, commas included,
  * that older releases wrote.
  *
+ * The server resolves X-Position with its own authority, so a reader of views can read its own
+ * writes, and learns no sequence numbers.
+ *
  * Memory:  the text is borrowed.
  * Threads: any.
  */

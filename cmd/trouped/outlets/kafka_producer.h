@@ -5,6 +5,8 @@
  * as the metadata of a consumer group's offset, which Kafka commits or aborts with the records. A
  * new producer fences all earlier producers before it reads that position, so they cannot move it.
  *
+ * A compacted topic of positions would be no more atomic, and would have to be created and scanned.
+ *
  * Failure:  a commit that times out is resumed. After any other error the producer is destroyed,
  *           and the next one learns from the position whether the transaction was committed.
  *           This needs atomic transactions; kafka.md names the brokers that can break them.
