@@ -199,7 +199,7 @@ def only_reads(text):
     if text.startswith("curl "):
         return not re.search(r"--json|--data| -[XdFT]\b", text)
     return re.match(r"troupe (query|events|state|feed|view|status|types|(projection|process|cluster) (list|status)|"
-                    r"cluster check|process runs)\b|sqlite3 \S+ 'SELECT ", text)
+                    r"cluster check|process runs)\b|sqlite3 .* 'SELECT ", text)
 
 
 class Reader:
