@@ -42,6 +42,7 @@ interop-sdks: sdk interop-tools
 .PHONY: interop-jvm
 interop-jvm: install-java interop-tools
 	$(Q)$(WITH_TOOLS) $(PYTHON) tests/interop/java_project.py
+	$(Q)$(PYTHON) tests/interop/java_tutorial.py
 	$(Q)$(PYTHON) tests/interop/jvm_examples.py
 
 # Backups against a real S3 server. WEED=program uses that SeaweedFS instead of conda-forge's.
