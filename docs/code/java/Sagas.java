@@ -5,6 +5,8 @@ import io.troupe.*;
 import io.troupe.testing.*;
 import java.io.IOException;
 import java.time.Duration;
+import java.util.ArrayList;
+import java.util.List;
 
 record Placed(int total) {}
 record Approved() {}
@@ -60,6 +62,20 @@ record Shipping(Carrier carrier) {
     }
 }
 
+@ProcessManager("checking")
+@Follows(Order.class)
+class Checking {
+    final List<String> checked = new ArrayList<>();
+
+    @On void placed(Stored<Placed> event, Saga saga) {
+        // docs: patched
+        if (saga.patched("fraud-check")) saga.step("check", step -> check(event.id()));
+        // docs: end
+    }
+
+    void check(String id) { checked.add(id); }
+}
+
 public class Sagas {
     public static void main(String[] args) {
         // docs: test
@@ -78,6 +94,11 @@ public class Sagas {
         new SagaFixture(shipping).when(Order.class, "o1", new Confirmed("r1")).thenResult("label-o1");
         new SagaFixture(shipping).step("book", step -> { throw new IOException("down"); })
                 .when(Order.class, "o1", new Confirmed("r1")).thenResult("book by hand");
+
+        var checking = new Checking();
+        new SagaFixture(checking).unpatched("fraud-check").when(Order.class, "old", new Placed(500));
+        new SagaFixture(checking).when(Order.class, "new", new Placed(500));
+        assert checking.checked.equals(List.of("new"));
 
         try (TestNode node = TestNode.start(Order.class, checkout)) {
             Client client = node.client();

@@ -75,6 +75,19 @@ const confirmed = placed.and({ Confirmed: { receipt: "r1" } });
 await reacts(shipping, confirmed, [], { result: "label-o1" });
 await reacts(shipping, confirmed, [], { steps: { book: new Error("down") }, result: "book by hand" });
 
+const check = async (id: string) => `checked-${id}`;
+const checking = processManager("checking").on(order, {
+  async Placed(_, { id, patched, step }) {
+    // docs: patched
+    if (patched("fraud-check")) await step("check", () => check(id));
+    // docs: end
+    return "passed";
+  },
+});
+const steps = { check: attempts(new Refused("fraud")) };
+await assert.rejects(reacts(checking, placed, [], { steps }), /fraud/);
+await reacts(checking, placed, [], { unpatched: ["fraud-check"], result: "passed" });
+
 const node = await startNode([order, checkout]);
 try {
   const { client } = node;
