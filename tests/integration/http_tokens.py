@@ -116,22 +116,31 @@ def successor(path: str) -> str:
     return re.sub("^/(models|admin/consumers|admin/views|admin)", "/v1/projections", path)
 
 
+# The status of a permitted request, where it is not 200. None: it depends on what exists.
+STATUSES = {"POST /v1/inlets/.*|any other path": 404, "any other method": 405, "DELETE /.troupe/session": 204,
+            "POST /v1/projections/.*rebuild|POST /loads": 202,
+            "POST /v1/projections/.*/(abort|swap-back|skip|reset|redrive|drop|remove)": None,
+            "POST /v1/timers/clear|POST /v1/schedules/(pause|resume|run|remove)": None,
+            "POST /v1/together|POST /processes/.*|GET /processes/.*/result|a route of an application": None}
+
+
 def documented() -> dict[str, Row]:
     with open(os.path.join(ROOT, "docs", "http.md")) as file:
-        table = file.read().split("| route | permission | with it |")[1].split("\n\n")[0]
+        table = file.read().split("| route | permission |")[1].split("\n\n")[0]
     rows = {}
     for line in table.splitlines()[2:]:
-        routes, right, good = (cell.strip() for cell in line.strip("|").split("|"))
+        routes, right = (cell.strip() for cell in line.strip("|").split("|"))
         is_open = right.startswith("none")
         rights = [] if is_open else re.findall("`(.*?)`", right)
-        # The rule above the table gives the other statuses.
-        without_token = int(good) if is_open else 401
-        without_right = int(good) if is_open or right == "any" or "only that part gets 403" in right else 403
         prefix = ""
         for route in re.findall("`(.*?)`", routes) or [routes]:
             prefix = prefix if route.startswith("...") else route.rpartition("/")[0]
-            rows[route.replace("...", prefix)] = Row(rights, without_token, without_token, without_right,
-                                                     int(good) if good.isdigit() else None)
+            route = route.replace("...", prefix)
+            good = next((status for some, status in STATUSES.items() if re.fullmatch(some, route)), 200)
+            # The rule above the table gives the other statuses.
+            without_token = good if is_open else 401
+            without_right = good if is_open or right == "any" or "only that part gets 403" in right else 403
+            rows[route] = Row(rights, without_token, without_token, without_right, good)
     return rows
 
 
