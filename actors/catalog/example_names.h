@@ -20,6 +20,8 @@
  * their calls (AC_EXAMPLE_ONLY), and a shard's leader passes no such call to the worker. A flagged
  * feed read fails if its page may have a worker's events.
  *
+ * If the worker's node dies during a takeover, the example has the type back within a minute.
+ *
  * Threads: any thread, once the registry has been filled.
  */
 #ifndef ACTORS_CATALOG_EXAMPLE_NAMES_H

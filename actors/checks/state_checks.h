@@ -10,6 +10,8 @@
  * If both replays agree, a catalog entry retires (invalidates) the type's snapshots, and all nodes
  * reload its entities. Otherwise `evolve` is not deterministic, and only the status reports that.
  *
+ * A check whose worker ends or hangs is not retried.
+ *
  * Threads: one shard thread, with at most one read in flight. The state in memory is read like a
  *          query. The other reads run beside the entity, so a command waits for at most one of
  *          their turns.

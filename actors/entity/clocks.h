@@ -7,6 +7,10 @@
  * the higher of two readings is used, and this node's clock is trusted further when it seems ahead
  * than when it seems behind.
  *
+ * The last reading of a node that falls silent or leaves counts for ten minutes. A node that has
+ * just started uses its own clock until it hears another, and fires no timers for up to 2 s
+ * meanwhile, which affects only shards with a single replica.
+ *
  * Threads: not thread-safe.
  * Purity:  reads no clock; the caller passes the times in.
  */

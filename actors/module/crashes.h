@@ -6,6 +6,9 @@
  * once it appears in two notes of a build that is loaded in this process. Notes never change and
  * the newest are kept, so nodes that exchange them in any order end up with the same list.
  *
+ * A stored note has a MurmurHash64A of the rest, and then the members of struct ac_crash in order.
+ * Numbers are u64, little endian, and the text is the last log line, padded with zeroes.
+ *
  * Threads: any thread. Each process has one list.
  * Limits:  AC_CRASHES_MAX notes. Bytes from a file or a peer are validated, and a damaged note is
  *          ignored.

@@ -158,7 +158,6 @@ nav:
       - Inside a node: internals.md
       - Storage: storage.md
       - Replication: replication.md
-      - Backup format: backup-format.md
       - Design decisions: decisions.md
       - Benchmarks: benchmarks.md
       - Flight benchmark: flight-benchmark.md

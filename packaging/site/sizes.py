@@ -12,7 +12,7 @@ from pathlib import Path
 import snippets
 import tabs
 
-README_MAX, PAGE_MAX = 7000, 10_000
+README_MAX, PAGE_MAX, LANGUAGE_MAX, TOTAL_MAX = 7000, 10_000, 220_000, 550_000
 FOR_PROGRAMMERS = "Start", "Concepts", "Build", "Recipes"
 # These are looked up, and not read through, although the menu has them among the guides.
 REFERENCES = "glossary.md", "operate.md", "upgrade.md"
@@ -41,12 +41,18 @@ def size(page: Path, language: str = "") -> int:
     return len((tabs.for_language(by_hand(page), language) if language else by_hand(page)).encode())
 
 
+def all_pages() -> list[Path]:
+    return sorted([*snippets.ROOT.glob("docs/*.md"), *snippets.ROOT.glob("docs/man/*.md")])
+
+
+def language_size(language: str) -> int:
+    return sum(size(page, language) for title in FOR_PROGRAMMERS for page in sections()[title])
+
+
 if __name__ == "__main__":
-    chosen = [Path(word) for word in sys.argv[1:]] or sorted([*snippets.ROOT.glob("docs/*.md"),
-                                                              *snippets.ROOT.glob("docs/man/*.md")])
+    chosen = [Path(word) for word in sys.argv[1:]] or all_pages()
     for path in chosen:
         print(f"{size(path):7}  {path.name}")
     print(f"{sum(map(size, chosen)):7}  in all")
     for one in () if sys.argv[1:] else tabs.LANGUAGES:
-        total = sum(size(page, one) for title in FOR_PROGRAMMERS for page in sections()[title])
-        print(f"{total:7}  in {', '.join(FOR_PROGRAMMERS)}, with the tabs of {one}")
+        print(f"{language_size(one):7}  in {', '.join(FOR_PROGRAMMERS)}, with the tabs of {one}")

@@ -79,7 +79,14 @@ def versions() -> Rows:
         yield version, current
 
 
-TABLES: dict[str, Callable[[], Rows]] = {"stored state": stored_state, "features": features, "versions": versions}
+def old_names() -> Rows:
+    yield "name", "old name"
+    for old, usual in re.findall(r'\{PR_FIELD\((\w+)\), "(\w+)"\}', read("cmd/trouped/rpc/status.c")):
+        yield f"`{usual}`", f"`{old}`"
+
+
+TABLES: dict[str, Callable[[], Rows]] = {
+    "stored state": stored_state, "features": features, "versions": versions, "old names": old_names}
 
 
 def refreshed(page: Path) -> str:

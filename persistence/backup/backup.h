@@ -6,8 +6,7 @@
  * full part and the parts that follow it are a backup set (`generation` in the code), which depends
  * on no other set. Parts are numbered across sets. A backup is a directory or an S3 prefix with one
  * file for each part, or a single file with the parts of one set concatenated. A finished part
- * never changes, and an unfinished part is treated as absent. docs/backup-format.md describes the
- * format.
+ * never changes, and an unfinished part is treated as absent. layout.h describes the format.
  *
  * A substitute is a file that ends exactly where an existing part does, so that the later parts
  * continue it as well. It is written while new parts are added. There are two kinds: a merged file

@@ -6,6 +6,39 @@
  *
  * The header is written twice: first without a size, and again complete once everything after it is
  * synced. It has a disk sector to itself, so a power cut leaves one of the two versions.
+ *
+ * Numbers are little-endian, and checksums are CRC-32. Format 1 is written for an unencrypted first
+ * set, format 2 for other sets, and format 3 by `--follow` and `--master-key`.
+ *
+ *   header  "Troupe backup\r\n\0"
+ *           u32: the format, the part's number, the number of logs, the number of blocks, the
+ *                checksum of the table, and the checksum of the previous part's header
+ *           u64: the size (0 while unfinished), and the time in Unix milliseconds
+ *           the cluster id, and as u64 the time of the set's first part, or 0
+ *           from format 2:
+ *             u32: the number of the set's first part, and the number of earlier sets
+ *             u64: the key family (ps_backup_key_id.set), which is random for each backup, and the
+ *                  key's fingerprint, which is the first eight bytes of its SHA-256
+ *           in format 3:
+ *             u32: flags (1: a full copy, 2: a master key), the first part of a merged file, and
+ *                  the header checksum of the part that this file substitutes for
+ *             u64: the random id of a `--follow`
+ *             the part's key, encrypted like a block, with the cluster id as additional data
+ *           zero padding, and the checksum of this header
+ *
+ *   block   a zstd frame with a protobuf message, whose repeated field 1 has consecutive records
+ *           (record.proto) of one log. If the key family is not 0, the frame is encrypted
+ *           (cipher.h). The additional authenticated data is the part's number and the log as u32,
+ *           the first offset as u64, and the number of records as u32.
+ *
+ *   table   zero padding, so that the part ends at a multiple of 512
+ *           for each log, u64: its last offset in each of the three rounds in which the backup
+ *             asked for it, and a hash of its last record. The hash is MurmurHash64A, or in an
+ *             encrypted part the first eight bytes of SHA-256.
+ *           for each block, u32: the log, the number of records, the size, the uncompressed size
+ *             and the checksum
+ *           for each earlier set that is kept: its first part as u32, and that part's time as u64
+ *           u32: the length of the padding
  */
 #ifndef PERSISTENCE_BACKUP_LAYOUT_H
 #define PERSISTENCE_BACKUP_LAYOUT_H

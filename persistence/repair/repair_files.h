@@ -4,6 +4,8 @@
  *
  * These files in the database's directory belong to repairs:
  *
+ *   PROBE                  is read to time the disk, and to tell a bad sector from a dead disk
+ *   REPAIR                 names the file that the next start repairs first
  *   REPAIRS                the counts of past repairs (struct ps_repair_tally), as text
  *   REBUILD                asks the next open to drop the column families derived from the logs
  *   000012.sst.replacement takes the place of the table file 000012.sst, once that is deleted

@@ -3,6 +3,9 @@
  * row per entry. With this copy a node knows the workers' types as soon as it starts, even without
  * a replica of the meta group.
  *
+ * A key is "catalog", 0, and the sequence number as u64; an empty row marks the end. A recovery can
+ * rebuild the catalog's events from these rows.
+ *
  * Blocking: sh_catalog_rows_load and sh_catalog_rows_records read the store. Call them while no
  *           shard thread runs.
  */

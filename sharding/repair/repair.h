@@ -5,6 +5,18 @@
  *
  * Pieces are sent outside Raft, so nodes can repair each other before any of them is able to start.
  *
+ * Erased data does not return: a replica sends pieces only if it has applied the asking node's
+ * sweeps. If it has applied a later one, the node applies that too before it serves.
+ *
+ * Histories are not mixed: a node refuses a piece whose terms contradict its own. A node with a
+ * diverged replica (the file "diverged") sends no pieces of that shard, takes none at all, and is
+ * not refilled after damage.
+ *
+ * If a start cannot read the end of a log or open one of its files, the node only exchanges pieces,
+ * and restarts. The same follows when a log's file has failed the store, unless other files overlap
+ * it; then the node is refilled. A table file that is missing at the start counts as damage to the
+ * manifest.
+ *
  * Threads: the thread that starts the node calls the life-cycle functions, and any thread may call
  *          the others. The repairs run on a dedicated thread.
  */

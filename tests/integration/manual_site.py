@@ -59,6 +59,10 @@ class Pages(unittest.TestCase):
         self.assertLessEqual(Path(ROOT, "README.md").stat().st_size, sizes.README_MAX)
         self.assertEqual([page.name for page in sizes.guides() if sizes.size(page) >= sizes.PAGE_MAX], [])
 
+    def test_the_manual_is_short(self):
+        self.assertLessEqual(sum(map(sizes.size, sizes.all_pages())), sizes.TOTAL_MAX)
+        self.assertLessEqual(max(map(sizes.language_size, sizes.tabs.LANGUAGES)), sizes.LANGUAGE_MAX)
+
 
 class Site(unittest.TestCase):
     @classmethod

@@ -6,6 +6,9 @@
  * and the task runs again from its start until it needs a result that is missing. So any node can
  * continue a task, and since a script is a whole transaction, no lock is held during a call.
  *
+ * For tests, a task may set "suspendMs", the pause after a failed swap, and "challengeMs", how long
+ * a take-over or rebuild waits for a worker of another cluster.
+ *
  * Threads: any thread. Nothing blocks.
  */
 #ifndef ACTORS_CONSUMER_TABLES_TABLES_H

@@ -9,6 +9,11 @@
  * descriptor or no thread for a DNS lookup. memory_shares.h decides which tasks the node accepts in
  * the first place.
  *
+ * A destination that has not responded in the last second gets a second connection only while three
+ * quarters of the limit are free. The last eighth of the requests and the last quarter of the DNS
+ * lookups are reserved for destinations whose last request succeeded. A lookup counts until it
+ * returns, even after its attempt has timed out.
+ *
  * Threads:  the effects thread.
  * Limits:   tries->connections_max requests in flight. Of the destinations that have no task, the
  *           last 256 are remembered, and 4,096 with an open breaker.
