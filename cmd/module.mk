@@ -9,7 +9,6 @@ cmd/trouped/trouped_SRCS := cmd/trouped/main.c cmd/commit.c
 cmd/trouped/trouped_LIBS := $(cmd_LIBS)
 # Modules find troupe_* in the program that loads them, and protobuf_c_* in its shared library. Nothing
 # else is shown: a module's own names would be taken for ours. What only modules call has to be asked for.
-# With -rdynamic, the daemon's protobuf messages would replace a module's.
 cmd/trouped/trouped_LDFLAGS := -Wl,--export-dynamic-symbol='troupe_*',--undefined=troupe_effect
 # The debug build's linker, gold, takes no pattern there.
 cmd/trouped/trouped_LDFLAGS += $(if $(filter debug,$(V)),-fuse-ld=bfd)

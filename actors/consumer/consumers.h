@@ -12,7 +12,7 @@
  * manager's commands take effect once, the position stored in a projection's database fences the
  * projection, and the registry is written with optimistic concurrency.
  *
- * One home feeds a whole consumer, because causal order, rebuilds and Kafka transactions need one
+ * One home feeds a whole projection, because causal order, rebuilds and Kafka transactions need one
  * place. Outlets and subscriptions are projections whose position the service stores, so they share
  * the code for ordering, failover, lag and alerts.
  *

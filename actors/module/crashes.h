@@ -22,7 +22,7 @@
 #include "runtime/base/crash.h"
 
 #define AC_CRASHES_MAX 100u
-/* size of an encoded struct ac_crash in a file or frame; see docs/storage.md */
+/* size of an encoded struct ac_crash in a file or frame */
 #define AC_CRASH_BYTES 512u
 
 struct ac_crash {

@@ -9,8 +9,9 @@
  * does not look inside a turn.
  *
  * All shard threads share the sessions, so workers need not know about threads, and batches are
- * larger. A worker has a session with every node, which saves a hop. The node generates the key of
- * a worker's cached state, because after a failover a sequence number may stand for other events.
+ * larger. A worker connects to every node that it can reach, which saves a hop. The node generates
+ * the key of a worker's cached state, because after a failover a sequence number may stand for
+ * other events.
  *
  * Threads: any thread, unless a function says otherwise. One short-lived lock protects everything.
  * Memory:  a session lives until it has ended and all its assignments have been released.

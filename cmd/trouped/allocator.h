@@ -5,6 +5,8 @@
  * pin its end. The resident size then creeps up to the sum of all arenas' peaks, and does not fall
  * when entities are passivated.
  *
+ * With this, the node needs neither jemalloc nor tcmalloc.
+ *
  * Threads: the main thread.
  */
 #ifndef CMD_TROUPED_ALLOCATOR_H

@@ -5,8 +5,6 @@
  * Part 36 is the file 000036.backup, its full copy is 000036-full.backup, and 000033-000064.backup
  * is a merged file. The key of the backup set that begins with part 36 is the file SET-000036.key,
  * where SET is ps_backup_key_id.set as 16 hexadecimal digits.
- *
- * Readers ignore the files that a merged file covers.
  */
 #ifndef PERSISTENCE_BACKUP_NAMES_H
 #define PERSISTENCE_BACKUP_NAMES_H

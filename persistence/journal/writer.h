@@ -3,11 +3,10 @@
  *
  * A shard thread collects the records of one loop iteration, for all its shards, in a round, and
  * submits it. The writer takes all rounds that queued during its previous sync, writes them as one
- * batch sorted by shard, syncs once, and hands the rounds back. No timer delays a batch. A round
- * may also cut (truncate) or wipe a shard's log (store.h). The entries of one shard apply in the
- * order in which they were added, across all rounds.
- *
- * So the latency is one sync on an idle node, and the disk's bandwidth limits a busy one.
+ * batch sorted by shard, syncs once, and hands the rounds back. No timer delays a batch. So the
+ * latency is one sync on an idle node, and the disk's bandwidth limits a busy one. A round may also
+ * cut (truncate) or wipe a shard's log (store.h). The entries of one shard apply in the order in
+ * which they were added, across all rounds.
  *
  * Threads:    a round is acquired, filled, submitted and released on its shard thread, where `done`
  *             runs too.

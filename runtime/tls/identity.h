@@ -5,8 +5,8 @@
  * cluster stores, shows which member the node is and whether it is still a member. Every signed
  * message begins with its purpose, so that a signature cannot be reused for another purpose.
  *
- * A certificate cannot do that, because a removed node has seen the CA's key, and a company's CA
- * signs for other machines too.
+ * A certificate cannot identify a member, because a removed node has seen the CA's key, and a
+ * company's CA signs for other machines too.
  *
  * Threads: any.
  * Memory:  the process aborts if memory runs out.

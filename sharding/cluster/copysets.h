@@ -4,12 +4,11 @@
  * few pairs of failures can cost a group its quorum.
  *
  * A copyset has as many nodes as a group has replicas, each in a different zone. The last copyset
- * also takes the nodes that are left over. Copysets are not stored. They are derived from the
- * current targets, so that the nodes which share the fewest groups with outsiders stay together.
- * They then stay the same until the nodes, their zones or the number of replicas change; if each
- * plan derived them anew, two choices could undo each other's moves forever.
- *
- * Since they are not stored, older nodes can read the coordinator's state.
+ * also takes the nodes that are left over. Copysets are not stored, so older nodes can read the
+ * coordinator's state. They are derived from the current targets, so that the nodes which share the
+ * fewest groups with outsiders stay together. They then stay the same until the nodes, their zones
+ * or the number of replicas change; if each plan derived them anew, two choices could undo each
+ * other's moves forever.
  */
 #ifndef SHARDING_CLUSTER_COPYSETS_H
 #define SHARDING_CLUSTER_COPYSETS_H

@@ -12,7 +12,7 @@
  * then takes no part until the others have committed a *fence*, an entry newer than all that it
  * can have forgotten (docs/replication.md).
  *
- * The core holds no records, so that the limits on bytes stay in the replica.
+ * Limits on bytes stay in the replica, which keeps the core pure and small.
  *
  * Purity:  the core has no clock, I/O, threads or random source. Times are milliseconds of the
  *          caller's monotonic clock; an older time counts as the newest time seen.

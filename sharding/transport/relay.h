@@ -10,7 +10,7 @@
  * connection, so there are no loops. Releases before 0.18.0 ignore probes, so nothing is relayed to
  * them.
  *
- * Moving the leaders away from a broken link would leave a replica behind.
+ * Moving the leaders away from a broken link instead would leave a replica behind.
  *
  * Threads: any thread may send through the struct sh_wire that sh_relay_wire returns. The other
  *          functions must not run concurrently.

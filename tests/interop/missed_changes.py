@@ -2,7 +2,7 @@
 """Changes of `evolve` that the digests miss, on CPython, Node.js and Bun. Needs the npm registry, unless BUN names Bun.
 
 Each change is deployed while a client reads the entities in turn. The test prints how many responses were wrong, and
-for how long: the figures in docs/benchmarks.md for "States are checked" in docs/snapshots.md.
+for how long. See "States are checked" in docs/snapshots.md.
 """
 import functools
 import itertools

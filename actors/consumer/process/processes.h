@@ -2,6 +2,9 @@
  * processes.h - the built-in process managers (sagas) of one shard thread. They store no operations
  * of their runs, and so work whether the feature `runs` is on or off.
  *
+ * They run on the leader's shard thread and not from the feed, so their commands leave in the loop
+ * iteration of the commit.
+ *
  * Threads: call ac_processes_open and ac_processes_free while the shard thread is not running, and
  *          everything else on that thread.
  */

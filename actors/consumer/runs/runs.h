@@ -9,10 +9,8 @@
  * replay takes the same path wherever that path had an effect.
  *
  * Runs are timer rows and not entities, so they scale with the shards, load no entity, and get an
- * index by due time, replication, backups and sweeps. They are driven by the leader's thread and
- * not from the feed, so their commands leave in the loop iteration of the commit. The node orders
- * the outcomes, so races are decided alike in all languages, and a command is retried without a
- * worker.
+ * index by due time, replication, backups and sweeps. The node orders the outcomes, so races are
+ * decided alike in all languages, and a command is retried without a worker.
  *
  * Threads: call ac_runs_new and ac_runs_free while the shard thread is not running, and everything
  *          else on that thread.

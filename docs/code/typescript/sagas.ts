@@ -84,8 +84,8 @@ const checking = processManager("checking").on(order, {
     return "passed";
   },
 });
-const steps = { check: attempts(new Refused("fraud")) };
-await assert.rejects(reacts(checking, placed, [], { steps }), /fraud/);
+const steps = { check: attempts(new Refused("stolen")) };
+await assert.rejects(reacts(checking, placed, [], { steps }), /stolen/);
 await reacts(checking, placed, [], { unpatched: ["fraud-check"], result: "passed" });
 
 const node = await startNode([order, checkout]);
