@@ -33,7 +33,10 @@ export interface Expected {
   readonly after?: Duration | undefined;
 }
 
-/** Describes a command that `reacts` should expect, and its response (default: accepted, without a reply). */
+/**
+ * Describes a command that `reacts` should expect, and its response (default: accepted, without a reply).
+ * `metadata` and `after` are further checks: `after` is the time from the handled event until the command is sent.
+ */
 export function sends<T extends Types, K extends Name<T["commands"]>>(
   aggregate: Target<T>,
   id: string,
