@@ -1,5 +1,6 @@
 /* leader_lookup.c - tracks which node is believed to lead each group, and so where to forward a
  * call. */
+#include "sharding/cluster/cluster.h"
 #include "sharding/region/region_core.h"
 
 bool sh_group_is_member(const struct sh_group *group)
@@ -60,6 +61,19 @@ uint64_t sh_leader_target(struct sh_group *group)
 		return leader;
 	}
 	return leader == 0 && !sh_group_is_member(group) ? leader_guess(group) : 0;
+}
+
+/* A removed replica's term may be ahead of the group's for good, so that it takes every reported
+ * leader for an old one. If the target placement omits this node, its nodes are tried in turn. */
+uint64_t sh_leader_to_ask(struct sh_group *group)
+{
+	const struct sh_region *region = group->region;
+	const Troupe__Cluster__Placement *target = sh_report_target(region, group->shard.index);
+	const uint64_t leader = sh_leader_of(group);
+	return leader == 0 && target != NULL && region->options.wire != NULL &&
+			       !sh_cluster_holds(target, region->options.node)
+		       ? leader_guess(group)
+		       : leader;
 }
 
 /* ---- updating the presumed leader ---- */

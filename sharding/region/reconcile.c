@@ -107,7 +107,7 @@ static void reconcile_ask_leader(struct sh_group *group, uint64_t now_ms)
 {
 	const struct sh_raft *raft = sh_replica_raft(group->replica);
 	const struct sh_members *members = &sh_raft_members(raft)->members;
-	uint64_t leader = sh_leader_of(group);
+	uint64_t leader = sh_leader_to_ask(group);
 	int at = sh_members_find(members, raft->settings.node);
 	bool stands_by = at >= 0 ? (members->voters >> at & 1) == 0 : raft->last > 0;
 	stands_by = stands_by || (at >= 0 && !sh_raft_is_whole(raft));

@@ -133,6 +133,8 @@ uint64_t sh_leader_of(const struct sh_group *group);
 uint64_t sh_leader_term(const struct sh_group *group);
 /* Returns the node to forward a call to, or 0 if there is none or it is this node. */
 uint64_t sh_leader_target(struct sh_group *group);
+/* Returns the node to ask whether this replica was removed, or 0 if there is none. */
+uint64_t sh_leader_to_ask(struct sh_group *group);
 /* Records that, according to this node's replica, `node` leads in this term. Node 0 means that no
  * leader is known. */
 void sh_leader_set(struct sh_group *group, uint64_t node, uint64_t term);

@@ -175,6 +175,29 @@ static void a_replica_removed_before_its_log_names_it_gives_up_the_log(void **st
 	assert_true(the.other->removed);
 }
 
+static bool knows_that_it_is_a_member(void)
+{
+	return sh_group_is_member(&the.group);
+}
+
+/* With that term it takes every leader that others name for an old one. */
+static void a_replica_removed_with_a_later_term_gives_up_the_log(void **state)
+{
+	(void)state;
+	uint64_t leader = 1;
+	Troupe__Cluster__Placement target = {.n_replicas = 1, .replicas = &leader};
+	Troupe__Cluster__ClusterState cluster = {
+		.n_placements = 1, .placements = (Troupe__Cluster__Placement *[]){&target}};
+	Troupe__Cluster__ClusterTable table = {.state = &cluster};
+	const struct sh_raft_message refusal = {.type = SH_MSG_VOTE_RESULT, .term = 100};
+	add_and_remove(knows_that_it_is_a_member);
+	assert_err(replicabed_give(the.other, 3, refusal, NULL), RT_OK);
+	assert_int_equal(sh_leader_of(&the.group), 0);
+	the.region.report.table = &table;
+	pass_time(10000, true);
+	assert_true(the.other->removed);
+}
+
 static void a_member_whose_log_does_not_name_it_yet_keeps_the_log(void **state)
 {
 	(void)state;
@@ -243,6 +266,7 @@ int main(void)
 		CASE(a_replica_removed_during_its_install_gives_up_the_log),
 		CASE(it_gives_up_the_log_after_a_restart_too),
 		CASE(a_replica_removed_before_its_log_names_it_gives_up_the_log),
+		CASE(a_replica_removed_with_a_later_term_gives_up_the_log),
 		CASE(a_member_whose_log_does_not_name_it_yet_keeps_the_log),
 		CASE(a_damaged_leader_makes_no_member_drop_its_log),
 		CASE(a_feed_does_not_wait_at_a_log_that_never_grows),
