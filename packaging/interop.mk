@@ -104,7 +104,8 @@ interop-kafka:
 	$(Q)$(MAKE) --no-print-directory V=release trouped troupe typescript
 	$(Q)[ -x $(INTEROP)/venv/bin/python ] || python3 -m venv $(INTEROP)/venv
 	$(Q)[ -f $(NEWER_LIBRDKAFKA)/librdkafka.so.1 ] || { \
-	  $(INTEROP)/venv/bin/pip install --quiet --disable-pip-version-check --no-deps --upgrade \
+	  $(INTEROP)/venv/bin/pip install --quiet --disable-pip-version-check --no-deps --upgrade --only-binary :all: \
+	    --python-version "$$($(PYTHON) -c 'import platform; print(platform.python_version())')" \
 	    --target $(INTEROP)/kafka/newer confluent-kafka==2.16.2 && \
 	  cd $(NEWER_LIBRDKAFKA) && ln -s librdkafka-*.so.1 librdkafka.so.1; }
 	$(Q)NEWER_LIBRDKAFKA=$(NEWER_LIBRDKAFKA) $(PYTHON) tests/interop/kafka_outlets.py
