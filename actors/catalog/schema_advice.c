@@ -239,5 +239,11 @@ void ac_schema_advise(const struct ac_type *reader, const struct ac_message *mes
 	} else {
 		advice_words(&advice, out);
 	}
+	/* Declarations have no units, so euros to cents looks like a mere rename. */
+	if (advice.renamed != NULL) {
+		pr_buffer_printf(out,
+			". If %s has another unit or meaning than %s, convert the value too",
+			advice.renamed, advice.field);
+	}
 	json_decref(advice.stored);
 }

@@ -70,6 +70,9 @@ class Admission(Releases):
         for language in ("", "go"):
             self.assertIn("Write version 2 of event Added, with an upcaster from version 1 that renames n to cents",
                           self.rejection(renamed, language=language))
+        for language in ("python", "typescript", "java"):
+            self.assertIn("If cents has another unit or meaning than n, convert the value too",
+                          self.rejection(renamed, language=language))
         self.assertIn('Write "Added" as the', self.rejection(release("2", name="Increased"), language="go"))
         self.assertIn('@event(name="Added")', self.rejection(release("2", name="Increased"), language="python"))
         self.hand(**release("2", stored=[{"name": "cents", "type": "int64"}], version=2, oldest=1))
