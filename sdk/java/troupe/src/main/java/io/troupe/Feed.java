@@ -32,10 +32,11 @@ public final class Feed {
     /** Resumes at the position of an earlier page, instead of the beginning. "end" skips the events so far. */
     public Feed from(String position) {
         // A retried long poll from "end" would miss what came in between, so the end is fixed here.
-        start = position.strip();
-        if (start.equals("end")) {
-            start = read(start, 0, false).position();
+        if (position.strip().equals("end")) {
+            start = read("end", 0, false).position();
             warnIfStale();
+        } else {
+            start = position.strip();
         }
         return this;
     }

@@ -24,6 +24,7 @@ import io.troupe.Schedules;
 import io.troupe.SendOptions;
 import io.troupe.Sent;
 import io.troupe.Stored;
+import io.troupe.TroupeException;
 import io.troupe.Unique;
 import io.troupe.testing.TestNode;
 import io.troupe.testing.TroupeExtension;
@@ -141,6 +142,14 @@ class ClientTest {
         var events = client.feed(Purse.class).id(id).stream().toList();
         assertEquals(List.of(2, 0), events.stream().map(one -> one.togetherEvents()).toList());
         assertEquals("pay-8", new String(events.get(1).commandId(), StandardCharsets.UTF_8));
+    }
+
+    @Test
+    void aFeedKeepsItsPositionIfItsEndCannotBeRead() {
+        client.send(id, PurseCommands.add(3));
+        Feed feed = client.feed(Purse.class).id(id).tag("x".repeat(1000));
+        assertThrows(TroupeException.class, () -> feed.from("end"));
+        assertEquals(1, feed.tag("money").stream().count());
     }
 
     @Test
