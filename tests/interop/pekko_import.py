@@ -4,6 +4,7 @@
 Needs Maven, a JDK, PostgreSQL and, from PyPI, cbor2.
 """
 import contextlib
+import csv
 import http.client
 import json
 import os
@@ -47,7 +48,7 @@ class PekkosJournal(unittest.TestCase):
         server = self.enterContext(contextlib.closing(postgres.Postgres(folder, entities=1)))
         server.sql(pekko.schema())
         jvm = self.enterContext(subprocess.Popen(
-            ["java", "-cp", pekko.CLASSPATH, f"-Dbank.postgres={server.port}", "Bank"],
+            ["java", pekko.OPENS, "-cp", pekko.CLASSPATH, f"-Dbank.postgres={server.port}", "Bank"],
             stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL))
         self.addCleanup(jvm.kill)
         self.port = int(jvm.stdout.readline())
@@ -100,6 +101,27 @@ class PekkosJournal(unittest.TestCase):
         self.assertEqual(times, [int(line) for line in server.sql(
             "SELECT write_timestamp FROM event_journal WHERE persistence_id = 'account|a0' ORDER BY sequence_number"
         ).split()])
+
+    def test_tags_are_exported_with_either_key(self):
+        folder = self.enterContext(tempfile.TemporaryDirectory(prefix="troupe-test-"))
+        os.chmod(folder, 0o755)
+        pekko.install()
+        server = self.enterContext(contextlib.closing(postgres.Postgres(folder, entities=1)))
+        server.sql(pekko.schema())
+        server.sql("INSERT INTO event_journal (persistence_id, sequence_number, writer, event_ser_id,"
+                   " event_ser_manifest, event_payload)"
+                   " SELECT 'account|a', n, '', 31, '', '' FROM generate_series(1, 3) n;"
+                   "INSERT INTO event_tag VALUES (1, 'account|a', 1, 'old'), (NULL, 'account|a', 2, 'new')")
+
+        def tags():
+            rows = csv.reader(server.sql(recipe("sql", "event_journal")).splitlines())
+            return {row[1]: json.loads(row[-1] or "[]") for row in rows}
+
+        self.assertEqual(tags(), {"1": ["old"], "2": ["new"], "3": []})
+        # The table as version 1.1 of the journal has it.
+        server.sql("UPDATE event_tag SET event_id = sequence_number;"
+                   "ALTER TABLE event_tag DROP persistence_id, DROP sequence_number, ADD PRIMARY KEY (event_id, tag)")
+        self.assertEqual(tags(), {"1": ["old"], "2": ["new"], "3": []})
 
 
 if __name__ == "__main__":

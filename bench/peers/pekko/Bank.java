@@ -153,7 +153,7 @@ public final class Bank {
             System.out.println(Http.get(bank.system).newServerAt("127.0.0.1", 0).bind(bank::serve)
                     .toCompletableFuture().join().localAddress().getPort());
             System.in.readAllBytes();
-        } catch (RuntimeException error) {
+        } catch (RuntimeException | LinkageError error) {
             error.printStackTrace();
         } finally {
             Runtime.getRuntime().halt(0);
