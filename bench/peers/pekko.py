@@ -28,8 +28,6 @@ INSTALLED = "build/bench/pekko"
 CLASSPATH = f"{INSTALLED}/classes:{SOURCE}:{INSTALLED}/lib/*"
 WARM_SECONDS = float(os.environ.get("PEKKO_WARM", "600"))
 FLAT = 1.03  # the rate of 30 s, over that of the 30 s before
-# Pekko's remoting does not start without this.
-OPENS = "--add-opens=java.base/jdk.internal.misc=ALL-UNNAMED"
 # On two cores the JDK has no common pool unless told so, and starts a thread for each step of a future.
 JVM = ["-Xms2g", "-Xmx2g", "-XX:+UseParallelGC", "-XX:+AlwaysPreTouch",
        f"-Djava.util.concurrent.ForkJoinPool.common.parallelism={max(2, CORES - 1)}"]
@@ -77,7 +75,7 @@ class Pekko:
             self.postgres.sql(schema())
             with open(f"{folder}/log", "w") as log:
                 jvm = stack.enter_context(subprocess.Popen(
-                    ["java", OPENS, *JVM, "-cp", CLASSPATH, f"-Dbank.postgres={self.postgres.port}", "Bank"],
+                    ["java", *JVM, "-cp", CLASSPATH, f"-Dbank.postgres={self.postgres.port}", "Bank"],
                     stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log))
             stack.callback(jvm.kill)
             said = jvm.stdout.readline() if jvm.stdout and select.select([jvm.stdout], [], [], 120)[0] else b""

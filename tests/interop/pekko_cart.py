@@ -67,8 +67,8 @@ class Carts(unittest.TestCase):
                         *glob.glob("docs/pekko/*.java"), "tests/interop/pekko/Compare.java"], check=True)
         self.start_troupe("beside")
         accepted, *totals = subprocess.check_output(
-            ["java", pekko.OPENS, *pekko.JVM, "-cp", path, f"-Dbank.postgres={self.server.port}", "Compare", SEED,
-             str(COMMANDS)], env=self.env, text=True, timeout=900).split()
+            ["java", *pekko.JVM, "-cp", path, f"-Dbank.postgres={self.server.port}", "Compare", SEED, str(COMMANDS)],
+            env=self.env, text=True, timeout=900).split()
         self.assertTrue(COMMANDS / 4 < int(accepted) < COMMANDS * 3 / 4, accepted)
 
         (events,), (move,) = ([text for kind, text, _ in BLOCKS if kind == one] for one in ("python", "text"))

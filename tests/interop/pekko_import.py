@@ -48,7 +48,7 @@ class PekkosJournal(unittest.TestCase):
         server = self.enterContext(contextlib.closing(postgres.Postgres(folder, entities=1)))
         server.sql(pekko.schema())
         jvm = self.enterContext(subprocess.Popen(
-            ["java", pekko.OPENS, "-cp", pekko.CLASSPATH, f"-Dbank.postgres={server.port}", "Bank"],
+            ["java", "-cp", pekko.CLASSPATH, f"-Dbank.postgres={server.port}", "Bank"],
             stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL))
         self.addCleanup(jvm.kill)
         self.port = int(jvm.stdout.readline())
@@ -111,16 +111,17 @@ class PekkosJournal(unittest.TestCase):
         server.sql("INSERT INTO event_journal (persistence_id, sequence_number, writer, event_ser_id,"
                    " event_ser_manifest, event_payload)"
                    " SELECT 'account|a', n, '', 31, '', '' FROM generate_series(1, 3) n;"
-                   "INSERT INTO event_tag VALUES (1, 'account|a', 1, 'old'), (NULL, 'account|a', 2, 'new')")
+                   "INSERT INTO event_tag VALUES (1, 'old'), (2, 'new')")
 
         def tags():
             rows = csv.reader(server.sql(recipe("sql", "event_journal")).splitlines())
             return {row[1]: json.loads(row[-1] or "[]") for row in rows}
 
         self.assertEqual(tags(), {"1": ["old"], "2": ["new"], "3": []})
-        # The table as version 1.1 of the journal has it.
-        server.sql("UPDATE event_tag SET event_id = sequence_number;"
-                   "ALTER TABLE event_tag DROP persistence_id, DROP sequence_number, ADD PRIMARY KEY (event_id, tag)")
+        # The table of the journal's version 2.0, where event_id is optional.
+        server.sql("DROP TABLE event_tag; CREATE TABLE event_tag (event_id bigint, persistence_id text,"
+                   " sequence_number bigint, tag text, PRIMARY KEY (persistence_id, sequence_number, tag));"
+                   "INSERT INTO event_tag VALUES (1, 'account|a', 1, 'old'), (NULL, 'account|a', 2, 'new')")
         self.assertEqual(tags(), {"1": ["old"], "2": ["new"], "3": []})
 
 

@@ -1,4 +1,5 @@
-<!-- Only the libraries: bench/peers/pekko.py has Maven fetch them, and compiles Bank.java itself. -->
+<!-- Only the libraries: bench/peers/pekko.py has Maven fetch them, and compiles Bank.java itself.
+     The versions are the faster ones: Pekko 2.1 with the journal 2.0 reaches 0.6 of their rate in the row http.many. -->
 <project>
   <modelVersion>4.0.0</modelVersion>
   <groupId>troupe.bench</groupId>
@@ -9,7 +10,7 @@
       <dependency>
         <groupId>org.apache.pekko</groupId>
         <artifactId>pekko-bom_2.13</artifactId>
-        <version>2.1.0</version>
+        <version>1.1.5</version>
         <type>pom</type>
         <scope>import</scope>
       </dependency>
@@ -31,22 +32,22 @@
     <dependency>
       <groupId>org.apache.pekko</groupId>
       <artifactId>pekko-persistence-jdbc_2.13</artifactId>
-      <version>2.0.0</version>
+      <version>1.1.1</version>
     </dependency>
     <dependency>
       <groupId>org.apache.pekko</groupId>
       <artifactId>pekko-http_2.13</artifactId>
-      <version>2.0.1</version>
+      <version>1.1.0</version>
     </dependency>
     <dependency>
       <groupId>org.postgresql</groupId>
       <artifactId>postgresql</artifactId>
-      <version>42.7.15</version>
+      <version>42.7.4</version>
     </dependency>
     <dependency>
       <groupId>org.slf4j</groupId>
       <artifactId>slf4j-simple</artifactId>
-      <version>2.0.20</version>
+      <version>2.0.16</version>
     </dependency>
   </dependencies>
 </project>
