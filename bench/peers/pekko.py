@@ -36,9 +36,10 @@ JVM = ["-Xms2g", "-Xmx2g", "-XX:+UseParallelGC", "-XX:+AlwaysPreTouch",
 def _make(source: str, product: str, *command: str) -> None:
     """Runs the command unless it has succeeded with this source before."""
     wanted, had = f"{SOURCE}/{source}", f"{INSTALLED}/{source}.done"
-    if os.path.exists(had) and filecmp.cmp(wanted, had):
+    if os.path.isdir(f"{INSTALLED}/{product}") and os.path.exists(had) and filecmp.cmp(wanted, had):
         return
-    shutil.rmtree(f"{INSTALLED}/{product}", ignore_errors=True)
+    for stale in {product, "classes"}:  # Classes fit only the libraries that they were compiled with.
+        shutil.rmtree(f"{INSTALLED}/{stale}", ignore_errors=True)
     shutil.copy(wanted, INSTALLED)
     done = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=900)
     if done.returncode != 0:
