@@ -8,7 +8,7 @@ BENCH_WAIT=0 (seconds to wait before each run until others use less than a tenth
 BENCH_THREADS=1 shows what each thread spends on a command. PEKKO_WARM=600 (seconds of warming up, at most).
 SAGA_ORDERS=30000 (in each round of the rows `saga`).
 BENCH_BEFORE=a commit or a built tree: rows of nodes are measured on that build too, right after ours.
-BENCH_RESUME=1 keeps the measurements of the last run, and makes only those that it lacks.
+BENCH_RESUME=1 keeps the measurements of the last run, even a killed one, and makes only those that it lacks.
 Only a run that has measured all rows at their usual size writes into docs/benchmarks.md and the README.
 """
 
@@ -201,6 +201,13 @@ def plan(rows):
     return order
 
 
+def save(run: dict[str, object]) -> None:
+    os.makedirs(os.path.dirname(page.RESULTS), exist_ok=True)
+    with open(page.RESULTS + ".new", "w", encoding="utf-8") as file:
+        json.dump(run, file, indent=1)
+    os.replace(file.name, page.RESULTS)
+
+
 def main():
     if sys.argv[1:]:
         sys.exit("bench/run.py takes variables, not arguments.\n\n" + __doc__)
@@ -212,6 +219,8 @@ def main():
         page.check()
     other = before.find(os.environ["BENCH_BEFORE"]) if os.environ.get("BENCH_BEFORE") else None
     rows = chosen(words, before=other is not None)
+    changed = [name for name in os.environ
+               if name in ("BENCH_ENTITIES", "BENCH_EVENTS") or name.startswith(("JOIN_", "SAGA_"))]
     probes = Probes(before=other and other.build)
     order, runs, start = plan(rows), Runs(probes.folder), time.monotonic()
     try:
@@ -230,6 +239,7 @@ def main():
                     await_rest()
                     await_quiet()
                     runs.measure(probes, probe, number_of_round)
+                    save({"partial": bool(words or changed), "runs": runs.results, "problems": {"run": "unfinished"}})
                     if probe in runs.problems:
                         note(f"  {probe:24} failed: {runs.problems[probe]}")
     except KeyboardInterrupt:
@@ -243,14 +253,10 @@ def main():
     if other:
         print(f"before: {other.name}")
     warn(lines, runs)
-    changed = [name for name in os.environ
-               if name in ("BENCH_ENTITIES", "BENCH_EVENTS") or name.startswith(("JOIN_", "SAGA_"))]
     run = {"machine": {"cores": CORES, "kernel": platform.release()}, "rounds": ROUNDS,
            "seconds": time.monotonic() - start, "rows": lines, "runs": runs.results, "problems": runs.problems,
            "partial": bool(words or runs.skipped or changed), "notes": [method(lines, runs), *machine_text(runs)]}
-    os.makedirs(os.path.dirname(page.RESULTS), exist_ok=True)
-    with open(page.RESULTS, "w", encoding="utf-8") as file:
-        json.dump(run, file, indent=1)
+    save(run)
     print(page.publish(run))
 
 
