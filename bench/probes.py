@@ -10,7 +10,6 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Callable
 from typing import Any
 
 import cold
@@ -41,6 +40,11 @@ QUOTA = 0.4  # of a core: three nodes and a client fit on two
 SAGA_PEERS = {"restate": RestateSagas, "dbos": Dbos, "temporal": Temporal}
 
 
+def several(rounds: list[dict[str, float]]) -> dict[str, Any]:
+    """The result of a probe whose set-up takes minutes, and which therefore measures the later rounds too."""
+    return {**rounds[0], "later": rounds[1:]}
+
+
 class Probes:
     def __init__(self, seconds=SECONDS, build=BUILD, before=None):
         """before: the build that probes such as "before.rpc.many256" measure, with its own client."""
@@ -50,7 +54,6 @@ class Probes:
         self._servers = {}
         self._rates = {}
         self._saga_rates: dict[str, float] = {}
-        self._ahead: dict[str, list[dict[str, float]]] = {}
         self._store_lines = None
 
     def close(self):
@@ -139,22 +142,14 @@ class Probes:
                 print(f"    {who}: {split(threads)}", file=sys.stderr)
         return result
 
-    def _next_of(self, name: str, measure: Callable[[], list[dict[str, float]]]) -> dict[str, float]:
-        """For a probe whose set-up takes minutes, and which therefore measures several rounds at once."""
-        if not self._ahead.get(name):
-            with Watch() as watch:
-                results = measure()
-            self._ahead[name] = [{"others": watch.others, **result} for result in results]
-        return self._ahead[name].pop(0)
-
     def _size(self, rest: str) -> dict[str, Any]:
         data = os.path.join(self.folder, "size")
         if rest == "cold":
-            return self._next_of(rest, lambda: cold.rounds(data, self.build, ROUNDS, 5 * self.seconds))
+            return several(cold.rounds(data, self.build, ROUNDS, 5 * self.seconds))
         if rest == "ids":
-            return self._next_of(rest, lambda: size.started(data, self.build, 60_000_000, ROUNDS))
+            return several(size.started(data, self.build, 60_000_000, ROUNDS))
         if rest == "python":
-            return self._next_of(rest, lambda: worker_states.cold(data, self.build, ROUNDS, 2 * self.seconds))
+            return several(worker_states.cold(data, self.build, ROUNDS, 2 * self.seconds))
         if rest == "started":
             return size.started(data, self.build)[0]
         return size.many(data, self.build, 3 * self.seconds)
@@ -166,7 +161,7 @@ class Probes:
         return join.measure(self.folder, self.build)
 
     def _zones(self, rest: str) -> dict[str, float]:
-        return self._next_of(f"zones.{rest}", lambda: zones.rounds(self.folder, self.build, int(rest)))
+        return several(zones.rounds(self.folder, self.build, int(rest)))
 
     def _scale(self, rest: str) -> dict[str, float]:
         return scale.efficiency(os.path.join(self.folder, "scale"), self.build, int(rest) if rest.isdigit() else 12,
@@ -175,7 +170,7 @@ class Probes:
     def _hosts(self, rest: str) -> dict[str, float]:
         """calls.12, sagas.3: the load, and so many nodes."""
         load, nodes = rest.split(".")
-        return self._next_of("hosts." + rest, lambda: hosts.rounds(
+        return several(hosts.rounds(
             os.path.join(self.folder, "hosts"), build=self.build, sagas=load == "sagas", nodes=int(nodes), count=ROUNDS,
             seconds=2 * self.seconds))
 
@@ -188,7 +183,7 @@ class Probes:
             shop = self._server("saga.java", lambda: saga.Shop(data, self.build, 1, program=jvm.command("Checkout")))
             return shop.round(saga.ORDERS)
         if rest.isdigit():
-            return self._next_of("saga." + rest, lambda: saga.rounds(data, self.build, int(rest), ROUNDS))
+            return several(saga.rounds(data, self.build, int(rest), ROUNDS))
         if rest == "fastest":
             if missing := set(SAGA_PEERS) - set(self._saga_rates):
                 raise Absent(f"the fastest peer is unknown without {', '.join(sorted(missing))}")

@@ -62,7 +62,10 @@ class Runs:
                     subprocess.SubprocessError) as error:
                 self.problems[probe] = f"{probe.split('.')[0]}: {error}"
                 return
-        result = {"others": watch.others, "load": watch.load, "took": watch.seconds, **result}
+        watched = {"others": watch.others, "load": watch.load, "took": watch.seconds}
+        for later, one in zip(range(number + 1, ROUNDS + 1), result.pop("later", [])):
+            self.results.setdefault(probe, {})[later] = {**watched, **one}
+        result = {**watched, **result}
         self.results.setdefault(probe, {})[number] = result
         note(f"  {probe:24} {result.get('value', 0):>14,.2f} {result.get('unit', ''):12}"
              f" others {result['others']:4.0%}  load {result['load']:.1f}  {watch.seconds:.0f} s")
