@@ -48,6 +48,8 @@ class Runs:
             last = json.load(file)
         if last["partial"]:
             sys.exit("BENCH_RESUME: the last run was not one of all rows at their usual size")
+        if last.get("processor") != processor():
+            sys.exit(f"BENCH_RESUME: the last run was not made on this kind of processor, {processor()}")
         self.results = {probe: {int(number): result for number, result in rounds.items()}
                         for probe, rounds in last["runs"].items()}
 
@@ -207,7 +209,7 @@ def plan(rows):
 def save(run: dict[str, object]) -> None:
     os.makedirs(os.path.dirname(page.RESULTS), exist_ok=True)
     with open(page.RESULTS + ".new", "w", encoding="utf-8") as file:
-        json.dump(run, file, indent=1)
+        json.dump({"processor": processor(), **run}, file, indent=1)
     os.replace(file.name, page.RESULTS)
 
 
