@@ -10,8 +10,6 @@ that section is appended to the heading, command, "--option" or "command --optio
 A page is built as Markdown, and roff is made from that. The conversion knows headings, paragraphs,
 fenced blocks, tables of two columns, `code` and links.
 """
-from __future__ import annotations
-
 import re
 import subprocess
 import sys

@@ -1,6 +1,4 @@
 """The references that exist only in the site. A page asks for one with the line "<!-- generated: NAME -->"."""
-from __future__ import annotations
-
 import ast
 import functools
 import importlib

@@ -1,6 +1,4 @@
 """Turns the pages, which are plain Markdown in the repository, into what mkdocs needs."""
-from __future__ import annotations
-
 import html
 import json
 import os

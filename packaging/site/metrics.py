@@ -4,8 +4,6 @@
 There, a line "<!-- metrics: A B -->" stands for the table of the remaining metrics whose names, without
 "troupe_", begin with A or B.
 """
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -3,8 +3,6 @@
 
 Generated pages and tables do not count, and neither do the examples that are copied from tested files.
 """
-from __future__ import annotations
-
 import re
 import sys
 from pathlib import Path

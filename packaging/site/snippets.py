@@ -5,8 +5,6 @@ A fenced block names its source after its language, as in "python from=docs/shop
 Without "#" it gets the whole file. Each name after "#", with commas between them, is either the lines
 between the comments "docs: NAME" and "docs: end", or a definition at the top level of the file.
 """
-from __future__ import annotations
-
 import re
 import sys
 import textwrap

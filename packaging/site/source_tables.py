@@ -3,8 +3,6 @@
 
 A page has each between "<!-- make docs writes the NAME from here -->" and "<!-- to here -->".
 """
-from __future__ import annotations
-
 import ast
 import functools
 import re

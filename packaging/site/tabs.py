@@ -2,8 +2,6 @@
 
 Between the lines "<!-- tabs -->" and "<!-- /tabs -->", a line such as "**Python**" begins a tab.
 """
-from __future__ import annotations
-
 import re
 import textwrap
 from collections.abc import Callable

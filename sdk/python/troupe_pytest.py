@@ -1,6 +1,4 @@
 """The pytest plugin. It is outside the package, so that pytest does not import Troupe for tests that do not use it."""
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any

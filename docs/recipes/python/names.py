@@ -1,6 +1,4 @@
 """Commands that need each other's replies: a run claims a name, renames the user, and releases the old name."""
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from troupe import Aggregate, NamedRefusal, Reply, Send, Stored, command, process, require

@@ -1,6 +1,4 @@
 """The aggregate of the tests of timers and effects."""
-from __future__ import annotations
-
 import functools
 from collections.abc import Iterator
 from dataclasses import dataclass

@@ -1,6 +1,4 @@
 """The aggregate of the tests of `together`. As a program, it is a worker whose process manager pays each bill."""
-from __future__ import annotations
-
 import asyncio
 import sys
 from dataclasses import dataclass

@@ -1,6 +1,4 @@
 """The aggregate of these tests."""
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from datetime import datetime

@@ -1,6 +1,4 @@
 """Values as JSON, the wire, addresses and positions."""
-from __future__ import annotations
-
 import contextlib
 import enum
 import json

@@ -1,6 +1,4 @@
 """`TestNode`, the real node in users' tests."""
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import os

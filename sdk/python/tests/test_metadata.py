@@ -1,6 +1,4 @@
 """The user's own metadata on commands, events, timers and process managers."""
-from __future__ import annotations
-
 import asyncio
 import json
 import unittest

@@ -1,6 +1,4 @@
 """Refusals with a class, commands that need an existing or a new entity, ids that are not text, lists, schedules."""
-from __future__ import annotations
-
 import asyncio
 import pickle
 import unittest

@@ -1,6 +1,4 @@
 """Subscriptions: their definition, the test kit, and a real node. tests/integration/subscriptions.py kills them."""
-from __future__ import annotations
-
 import asyncio
 import functools
 import os

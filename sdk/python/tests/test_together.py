@@ -1,6 +1,4 @@
 """`together` and `unique`, with a real node and real workers."""
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import importlib

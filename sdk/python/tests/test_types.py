@@ -1,6 +1,4 @@
 """Tagged unions, registered types, and the less common types of the standard library. Needs no node."""
-from __future__ import annotations
-
 import enum
 import json
 import random

@@ -1,6 +1,4 @@
 """The API for defining an aggregate: the `Aggregate` base class, its decorators, and its message types."""
-from __future__ import annotations
-
 import copy
 import dataclasses
 import functools

@@ -1,6 +1,4 @@
 """Runs the attempts of steps, and keeps them in a table by key that outlives runs and sessions."""
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import inspect

@@ -1,6 +1,4 @@
 """The thread whose event loop carries out the calls of a blocking `Client`."""
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import importlib

@@ -1,6 +1,4 @@
 """The blocking `Client`, which wraps an `AsyncClient` whose event loop runs in a background thread."""
-from __future__ import annotations
-
 import asyncio
 import os
 import threading

@@ -1,6 +1,4 @@
 """What a program does with a projection's bookkeeping tables without a node: for `wait`, `rebuild` and the test kit."""
-from __future__ import annotations
-
 import contextlib
 import functools
 import hashlib

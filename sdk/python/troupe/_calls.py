@@ -1,6 +1,4 @@
 """Sends a client's calls to the cluster, with batching, retries and failover as docs/protocol.md specifies."""
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import json

@@ -1,6 +1,4 @@
 """`AsyncClient`, the asyncio client for commands, queries, event reads and views."""
-from __future__ import annotations
-
 import asyncio
 import builtins
 import json

@@ -4,8 +4,6 @@ Python looks a captured variable up when the function runs, which for a step is 
 would then pay the last person. Only variables of the process manager's own functions are bound, and none that an inner
 function assigns with `nonlocal`: those are meant to be shared.
 """
-from __future__ import annotations
-
 import dis
 import functools
 import sys

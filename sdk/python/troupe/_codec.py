@@ -1,6 +1,4 @@
 """Builds JSON encoders and decoders from type hints, once, along with the schemas that are declared to nodes."""
-from __future__ import annotations
-
 import copy
 import dataclasses
 import enum

@@ -2,8 +2,6 @@
 
 This module imports none of those libraries.
 """
-from __future__ import annotations
-
 import dataclasses
 import inspect
 import operator

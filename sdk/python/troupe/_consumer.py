@@ -3,8 +3,6 @@
 It holds a session with the cluster's "$consumers" service (proto/consumers.proto): it joins, polls for events and
 reports results.
 """
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import hashlib

@@ -4,8 +4,6 @@ It builds the codecs of an aggregate that another program serves from that aggre
 work.proto. The hints, which cmd/troupe/generate/python.c writes, must follow the same rules. Users commit generated
 modules, so `Declaration` and `OMITTED` have to stay compatible.
 """
-from __future__ import annotations
-
 import dataclasses
 import functools
 from collections.abc import Callable

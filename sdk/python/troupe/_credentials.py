@@ -2,8 +2,6 @@
 
 Parsing tolerates what pasting and editors add, such as quotes, white space and byte order marks.
 """
-from __future__ import annotations
-
 import contextlib
 import hashlib
 import ipaddress

@@ -1,6 +1,4 @@
 """Defines `register_type`, which gives a class of the user's own a form in JSON."""
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any, NamedTuple, TypeVar
 

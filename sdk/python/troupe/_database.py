@@ -2,8 +2,6 @@
 
 This module never imports one of those libraries before the application has.
 """
-from __future__ import annotations
-
 import contextlib
 import importlib
 import re

@@ -2,8 +2,6 @@
 
 See docs/removing.md and docs/removals-in-consumers.md.
 """
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import final
 

@@ -5,8 +5,6 @@ or line numbers change. Installed libraries are hashed by name only. Attributes 
 reaches every `total` of the classes, modules and objects that the code can see. A digest may therefore change
 needlessly, which costs only a replay of events, whereas a missed change would leave wrong snapshots in use.
 """
-from __future__ import annotations
-
 import ast
 import collections
 import dataclasses

@@ -1,6 +1,4 @@
 """Parses durations in environment variables, accepting the same units as the node's options."""
-from __future__ import annotations
-
 import re
 
 _UNITS = {"ms|msecs?|millis|milliseconds?": .001, "s|secs?|seconds?": 1, "m|mins?|minutes?": 60,

@@ -1,6 +1,4 @@
 """Defines `Effect`, an HTTP request that a command or process manager puts into the outbox (docs/effects.md)."""
-from __future__ import annotations
-
 import base64
 import contextlib
 import dataclasses

@@ -1,6 +1,4 @@
 """`TestNode`: a throw-away node with a connected worker, for users' tests."""
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import json

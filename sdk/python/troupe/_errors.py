@@ -1,6 +1,4 @@
 """The package's exceptions: one for each error code of the protocol, and two for values that fail validation."""
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any, ClassVar
 
 

@@ -3,8 +3,6 @@
 An execution cannot tell a replay from the first time. Its port, which is the node or the test kit, decides each
 outcome and their order.
 """
-from __future__ import annotations
-
 import asyncio
 import logging
 import sys

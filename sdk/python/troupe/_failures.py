@@ -1,6 +1,4 @@
 """Logs an exception's traceback once and counts its repeats, because thousands of timers may hit the same bug."""
-from __future__ import annotations
-
 import logging
 import traceback
 from time import monotonic

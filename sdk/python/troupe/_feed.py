@@ -1,6 +1,4 @@
 """Describes which events a reader subscribes to, and decodes stored events into objects."""
-from __future__ import annotations
-
 import functools
 import inspect
 import json

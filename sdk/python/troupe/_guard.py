@@ -1,6 +1,4 @@
 """Detects and undoes illegal mutations: of the state by a command or query, or of a value that entities share."""
-from __future__ import annotations
-
 import ast
 import enum
 import types

@@ -1,6 +1,4 @@
 """Tells `troupe work` that the worker's event loop runs, and whether the worker is ready (docs/worker-protocol.md)."""
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import math

@@ -1,6 +1,4 @@
 """Resolves type hints, including hints written as strings, to objects. Supports `X | Y` on Python 3.9 too."""
-from __future__ import annotations
-
 import ast
 import inspect
 import sys

@@ -2,8 +2,6 @@
 
 `Projection.wait` takes no client, so this asks the clusters that this process has called recently.
 """
-from __future__ import annotations
-
 import contextlib
 import json
 from collections.abc import Iterator

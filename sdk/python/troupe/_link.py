@@ -1,6 +1,4 @@
 """Parses node addresses, and implements one connection to a node: nng's SP REQ protocol over tcp, tls+tcp or ipc."""
-from __future__ import annotations
-
 import asyncio
 import os
 import random

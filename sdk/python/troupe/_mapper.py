@@ -1,6 +1,4 @@
 """`mapper`, which lets inlets and outlets call a function. To a node it is an aggregate without events."""
-from __future__ import annotations
-
 import inspect
 import json
 import types

@@ -1,6 +1,4 @@
 """Validates, encodes and decodes the user's own metadata on commands and events."""
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping

@@ -1,6 +1,4 @@
 """Inspects an aggregate class once, and records its commands, queries, events and state with their codecs."""
-from __future__ import annotations
-
 import dataclasses
 import functools
 import inspect

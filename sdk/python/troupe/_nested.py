@@ -4,8 +4,6 @@ A `Run` refuses both. The form (event, send, step) allows them with a warning. T
 not operations, because a replay skips the function of a recorded step. Their ids derive from the step's key, so a
 command takes effect once, however many attempts send it.
 """
-from __future__ import annotations
-
 import asyncio
 import hashlib
 from collections import Counter

@@ -1,6 +1,4 @@
 """What a run can ask of the node: commands, sleeps, waits and patches. Steps are in _steps.py."""
-from __future__ import annotations
-
 import asyncio
 import functools
 import math

@@ -3,8 +3,6 @@
 Such a function may await anything, so nobody can know when it is idle. It gets one outcome at a time, and then some
 iterations of the loop: the delivery. An operation that starts outside a delivery is marked as foreign.
 """
-from __future__ import annotations
-
 import asyncio
 import gc
 import weakref

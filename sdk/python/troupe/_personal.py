@@ -1,6 +1,4 @@
 """Defines `Personal`, and finds the fields of events that it marks (docs/personal-data.md)."""
-from __future__ import annotations
-
 import contextlib
 import dataclasses
 import json

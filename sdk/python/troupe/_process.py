@@ -1,6 +1,4 @@
 """The API for defining process managers (sagas)."""
-from __future__ import annotations
-
 import functools
 import inspect
 import logging

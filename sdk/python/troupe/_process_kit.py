@@ -1,6 +1,4 @@
 """Plays the node's part for one run in a test, on a clock of its own. `troupe.testing.react` uses it."""
-from __future__ import annotations
-
 import asyncio
 import copy
 import functools

@@ -1,6 +1,4 @@
 """The API for defining projections, which write events into the application's own database."""
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import inspect

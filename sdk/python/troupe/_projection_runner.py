@@ -1,6 +1,4 @@
 """Runs a projection in a worker. A node says which sessions it needs, and which SQL (docs/projection-protocol.md)."""
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import itertools

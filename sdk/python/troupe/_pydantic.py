@@ -3,8 +3,6 @@
 A model's validators run once, on input: the payload of a command or query. Stored events, snapshots and replies are
 rebuilt without them, so history stays readable when a constraint is tightened, and no validator changes it.
 """
-from __future__ import annotations
-
 import dataclasses
 import functools
 import importlib

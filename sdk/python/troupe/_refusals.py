@@ -3,8 +3,6 @@
 They follow the reason in the error text, as in `only 5 left [InsufficientFunds {"balance":5}]`. Every node stores that
 text and every client shows it, whereas a reply has to match the command's reply type.
 """
-from __future__ import annotations
-
 import functools
 import inspect
 import itertools

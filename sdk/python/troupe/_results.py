@@ -1,6 +1,4 @@
 """The result types of client calls, and the parsing and formatting of positions in the shards' event logs."""
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from dataclasses import dataclass, field

@@ -1,6 +1,4 @@
 """Checks an aggregate class for common mistakes when a worker starts or a test begins."""
-from __future__ import annotations
-
 import ast
 import dataclasses
 import difflib

@@ -1,6 +1,4 @@
 """Learns which node leads each shard, so that calls skip the forward (docs/protocol.md, "Calling the leader")."""
-from __future__ import annotations
-
 import os
 import struct
 from collections.abc import Callable

@@ -1,6 +1,4 @@
 """The parameters that a process manager's function gets: `Run`, or `Send` and `Step`."""
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Any, TypeVar, overload

@@ -1,6 +1,4 @@
 """`AsyncRunHandle`, with which a client gets the result of a run, sees its state, or cancels it."""
-from __future__ import annotations
-
 import asyncio
 import json
 import math

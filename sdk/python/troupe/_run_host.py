@@ -1,6 +1,4 @@
 """What one process manager has in a worker: its Join, its attempts and its log."""
-from __future__ import annotations
-
 import inspect
 import logging
 import secrets

@@ -3,8 +3,6 @@
 It has no clock, sockets or threads, so the function's course depends only on the order of its outcomes. It runs inside
 a callback of the worker's loop, until no callback is ready. Its timers are recorded sleeps.
 """
-from __future__ import annotations
-
 import asyncio
 import contextvars
 import inspect

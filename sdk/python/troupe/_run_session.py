@@ -1,6 +1,4 @@
 """One session of proto/runs.proto: the runs that one thread of one node has given to this worker."""
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging

@@ -1,6 +1,4 @@
 """The constants and the decoder of proto/runs.proto."""
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from . import _wire as wire

@@ -1,6 +1,4 @@
 """Serves one process manager in a worker: joins, keeps a session for every shard, and stops gracefully."""
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging

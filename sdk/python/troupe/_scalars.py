@@ -1,6 +1,4 @@
 """Reads and writes JSON text and scalar values. No value is rounded, guessed or turned into null."""
-from __future__ import annotations
-
 import base64
 import dataclasses
 import enum

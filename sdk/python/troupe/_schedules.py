@@ -1,6 +1,4 @@
 """Encodes the calls about schedules (proto/timers.proto), and decodes their responses."""
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass
 from datetime import datetime, timedelta

@@ -1,6 +1,4 @@
 """Runs the SQL that a node sends for a projection's tables (docs/projection-protocol.md)."""
-from __future__ import annotations
-
 import contextlib
 import glob
 import os

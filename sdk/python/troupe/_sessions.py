@@ -1,6 +1,4 @@
 """Maintains a worker's sessions, one with each node of the cluster (docs/worker-protocol.md)."""
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import functools

@@ -1,6 +1,4 @@
 """Reports slips: user code that is probably a mistake but may be intended. It gets one warning, unless `strict`."""
-from __future__ import annotations
-
 import contextlib
 import logging
 import os

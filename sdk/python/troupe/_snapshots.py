@@ -4,8 +4,6 @@ If the state holds one object in several places, its snapshot has a second line 
 and the first one. A path has the names of fields and the positions of items. Older packages cannot parse that line, and
 replay the events instead.
 """
-from __future__ import annotations
-
 import json
 from collections import deque
 from collections.abc import Callable

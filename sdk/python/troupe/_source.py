@@ -1,6 +1,4 @@
 """Finds the syntax trees of loaded functions."""
-from __future__ import annotations
-
 import ast
 import contextlib
 import functools

@@ -2,8 +2,6 @@
 
 A ParamSpec cannot be followed by keyword options, so there is a signature for each number of arguments up to five.
 """
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Coroutine
 from typing import Any, TypeVar, Union, overload

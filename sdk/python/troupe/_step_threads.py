@@ -1,6 +1,4 @@
 """The thread pool in which the steps of one process manager run, unless they are async."""
-from __future__ import annotations
-
 import asyncio
 import atexit
 import contextlib

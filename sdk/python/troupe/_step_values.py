@@ -1,6 +1,4 @@
 """Hashes the arguments of a step, and stores a result that has no type hint and is not plain JSON."""
-from __future__ import annotations
-
 import copy
 import dataclasses
 import enum

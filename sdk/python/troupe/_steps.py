@@ -1,6 +1,4 @@
 """Describes a recorded step: its function, its options, and how its result is stored."""
-from __future__ import annotations
-
 import contextlib
 import contextvars
 import dataclasses

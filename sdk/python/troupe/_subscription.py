@@ -1,6 +1,4 @@
 """The API for defining subscriptions, which pass batches of events to a function at least once."""
-from __future__ import annotations
-
 import asyncio
 import inspect
 import itertools

@@ -1,6 +1,4 @@
 """Runs a subscription in a worker, and finds the event at which its function fails."""
-from __future__ import annotations
-
 import asyncio
 import errno
 import inspect

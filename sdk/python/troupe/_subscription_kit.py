@@ -1,6 +1,4 @@
 """Feeds a subscription in a test, with the repeats that a crash would cause."""
-from __future__ import annotations
-
 import asyncio
 import atexit
 import copy

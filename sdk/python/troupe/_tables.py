@@ -1,6 +1,4 @@
 """Applies events to one generation of a projection's tables in transactions, and manages parked (failed) events."""
-from __future__ import annotations
-
 import contextlib
 import json
 import logging

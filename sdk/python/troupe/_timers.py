@@ -1,6 +1,4 @@
 """Defines `Timer`, which a command returns to schedule a later command to its own entity (docs/timers.md)."""
-from __future__ import annotations
-
 import math
 import re
 from datetime import datetime, timedelta

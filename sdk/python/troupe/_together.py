@@ -1,6 +1,4 @@
 """Validates the parts of a `together` call, and encodes them as the built-in command "$Together" (proto/together.h)."""
-from __future__ import annotations
-
 from collections.abc import Awaitable, Sequence
 from typing import Any, NamedTuple, Optional, Union
 

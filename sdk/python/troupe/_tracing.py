@@ -1,6 +1,4 @@
 """Connects calls and steps with OpenTelemetry. A program that has not imported that library has no spans to connect."""
-from __future__ import annotations
-
 import re
 import sys
 from typing import Any

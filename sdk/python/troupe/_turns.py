@@ -2,8 +2,6 @@
 
 This is the worker's hot path, and it does no I/O.
 """
-from __future__ import annotations
-
 import copy
 import logging
 from collections import OrderedDict

@@ -1,6 +1,4 @@
 """Turns a forgotten `await` into an exception, where Python's warning would let work count as done that never ran."""
-from __future__ import annotations
-
 import contextlib
 import functools
 import warnings

@@ -2,8 +2,6 @@
 
 The TypeScript package has the same aggregate. Both must derive the same ids, and store the same events.
 """
-from __future__ import annotations
-
 import hashlib
 import hmac
 import logging

@@ -3,8 +3,6 @@
 Each generated function handles only ordinary values. It passes any other value to the general function that it was
 given, which converts that value or reports the error.
 """
-from __future__ import annotations
-
 import inspect
 import re
 from collections.abc import Iterable

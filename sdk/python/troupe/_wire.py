@@ -1,6 +1,4 @@
 """A minimal protobuf encoder and decoder, sufficient for proto/troupe.proto and proto/work.proto."""
-from __future__ import annotations
-
 import functools
 from collections.abc import Callable
 from typing import Any, NamedTuple

@@ -1,6 +1,4 @@
 """`Worker` and `run`, which serve aggregates, process managers, projections and subscriptions to a cluster."""
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import functools

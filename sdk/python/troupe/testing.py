@@ -7,8 +7,6 @@ Every step also checks that a command or query changes nothing and decides the s
 their encoding, and that the state from a snapshot is the state from the events. Whatever a worker would warn of as a
 probable mistake fails the test.
 """
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import copy

@@ -1,6 +1,4 @@
 """A Python aggregate with every kind of field, which caller.ts calls through generated code."""
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from datetime import date, datetime
 from decimal import Decimal

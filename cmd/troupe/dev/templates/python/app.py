@@ -1,5 +1,3 @@
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from troupe import Aggregate, Timer, command, query, require, run, strict
