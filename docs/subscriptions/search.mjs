@@ -69,4 +69,4 @@ if (process.argv.length > 2) {
   for (const id of keys.length > 0 ? (await store.sInter(keys)).sort() : [])
     console.log(id, JSON.stringify(await store.hGetAll(`ad:${id}`)));
 } else await work([ad, search]);
-await store.disconnect();
+store.destroy();

@@ -73,7 +73,7 @@ def typescript() -> Iterator[str]:
     output = subprocess.check_output(
         ["node", Path(__file__).with_name("declarations.cjs"),
          *(folder / f"{name}.d.ts" for name in ("index", "testing", "browser"))],
-        env={**os.environ, "NODE_PATH": "/usr/share/nodejs"})
+        env={**os.environ, "NODE_PATH": str(ROOT / "build/typescript/node_modules")})
     shown = set()
     for entry, exports in json.loads(output):
         yield "## troupe" + ("" if entry == "index" else "/" + entry)

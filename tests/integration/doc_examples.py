@@ -6,7 +6,6 @@
     doc_examples.py python/timers java/Timers        some of them
 """
 import os
-import shutil
 import subprocess
 import sys
 import tempfile
@@ -49,13 +48,10 @@ class Examples(unittest.TestCase):
                 self.call("/usr/bin/python3", path)
 
     def run_typescript(self):
-        out = Path(self.enterContext(tempfile.TemporaryDirectory(dir=BUILT / "typescript")))
-        copies = [shutil.copy(path, out) for path in programs("typescript")]
-        self.call("tsc", "--strict", "--target", "es2022", "--lib", "es2022", "--module", "node16", "--skipLibCheck",
-                  "--typeRoots", out, ROOT + "/sdk/typescript/debian/node.d.ts", *copies)
-        for path in copies:
-            with self.subTest(os.path.basename(path)):
-                self.call("node", path.removesuffix(".ts") + ".js")
+        subprocess.run(["make", "-s", "-C", ROOT, "typescript"], check=True)
+        for path in programs("typescript"):
+            with self.subTest(path.name):
+                self.call("node", BUILT / "typescript/code" / path.name)
 
     def run_java(self):
         out = Path(self.enterContext(tempfile.TemporaryDirectory(prefix="troupe-test-")))

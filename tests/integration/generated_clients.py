@@ -48,8 +48,7 @@ class Aggregates(unittest.TestCase):
 
     @classmethod
     def setUpClass(cls) -> None:
-        os.makedirs(BUILT, exist_ok=True)
-        subprocess.run(["flock", BUILT, "make", "-s", "-C", ROOT, "build/typescript/package.ok"], check=True)
+        subprocess.run(["make", "-s", "-C", ROOT, "typescript"], check=True)
         node = cls.enterClassContext(Node(args=["--roles", "write", "--shards", "2"]))
         cls.folder = cls.enterClassContext(tempfile.TemporaryDirectory(prefix="troupe-test-"))
         cls.env = {**os.environ, "TROUPE_URL": node.url, "TROUPE_PATIENCE": "60",
@@ -86,9 +85,8 @@ class Generated(Aggregates):
         self.exits(0, troupe(), "generate", "typescript", "odd", "basket", "account", "parcel", "notebook",
                    "--out", "types.ts")
         self.exits(0, troupe(), "generate", "typescript", "basket", "--bigint", "--out", "big.ts")
-        self.exits(0, "tsc", "--strict", "--noUnusedLocals", "--target", "es2022", "--lib", "es2022", "--module",
-                   "node16", "--skipLibCheck", "--typeRoots", "none",
-                   os.path.join(ROOT, "sdk/typescript/debian/node.d.ts"), "caller.ts")
+        self.exits(0, BUILT + "/node_modules/.bin/tsc", "--noUnusedLocals", "--module", "nodenext", "--skipLibCheck",
+                   "--lib", "esnext", "--types", "node", "caller.ts")
         self.exits(0, "node", "caller.js")
 
     def test_python_calls_typescript_and_c(self) -> None:

@@ -39,7 +39,7 @@ class Example(unittest.TestCase):
         holder.bind(("127.0.0.1", 0))
         self.port = holder.getsockname()[1]
         self.enterContext(mock.patch.dict(os.environ, REDIS_URL=f"redis://127.0.0.1:{self.port}",
-                                          PYTHONPATH=ROOT + "/sdk/python", NODE_PATH="/usr/share/nodejs"))
+                                          PYTHONPATH=ROOT + "/sdk/python"))
         self.store = self.enterContext(redis.Redis("127.0.0.1", self.port, decode_responses=True))
         self.start_redis()
         self.program = [sys.executable, EXAMPLES + "/search.py"]
@@ -165,9 +165,7 @@ class Example(unittest.TestCase):
 
     def test_typescript_survives_kills(self):
         subprocess.run(["make", "-s", "-C", ROOT, "typescript"], check=True)
-        (self.home / "node_modules").mkdir()
-        (self.home / "node_modules/troupe").symlink_to(ROOT + "/build/typescript/node_modules/troupe")
-        (self.home / "node_modules/redis").symlink_to("/usr/share/nodejs/redis")
+        (self.home / "node_modules").symlink_to(ROOT + "/build/typescript/node_modules")
         self.program = ["node", shutil.copy(EXAMPLES + "/search.mjs", self.home)]
         self.survive()
 
