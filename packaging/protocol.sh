@@ -5,9 +5,7 @@ set -eu
 umask 022
 suite=$1/conformance
 mkdir -p "$suite"
-for file in proto/*.proto actors/access/access.proto persistence/record.proto sdk/c/queue/queue.proto; do
-	sed 's|^import "proto/|import "|' "$file" > "$1/${file##*/}"
-done
+sh packaging/protos.sh "$1"
 (cd tests/conformance && find . -name __pycache__ -prune -o -type f -print) | while read -r file; do
 	install -D -m 644 "tests/conformance/$file" "$suite/$file"
 done

@@ -62,6 +62,7 @@ def write_downloads(version: str, arch: str, scratch: Path) -> None:
     sysroot = Sysroot(arch)
     bundle = Bundle(sysroot, scratch / "bundle")
     write_sbom(sysroot, bundle.packages, version, bundle.directory)
+    output("sh", "packaging/protos.sh", bundle.directory / "share/troupe")
     name = f"troupe-{version}-linux-{sysroot.machine}"
     write_archive(sysroot, bundle, scratch / name, DIST / f"{name}.tar.gz")
     add_native(Path(f"build/sdk/troupe_runtime-{version}-py3-none-any.whl"), bundle.directory,

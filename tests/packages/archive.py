@@ -114,6 +114,21 @@ class Archive(unittest.TestCase):
         self.addCleanup(shutil.rmtree, root)
         return Installation(self, root, machine)
 
+    def test_every_download_has_the_proto_files(self) -> None:
+        """Each command lists one download, and the path is the one that docs/messages.md gives."""
+        for pattern, listing, path in (
+                ("*_%s.whl", '"$1" -m zipfile -l "$0"', "troupe/_native/"),
+                ("*-%s.npm.tgz", 'tar -tf "$0"', "package/native/"),
+                ("*-%s.tar.gz", 'tar -tf "$0"', "/"),
+                ("*-%s.oci.tar", 'for blob in $(tar -tf "$0" | grep "sha256/."); do '
+                                 'tar -xOf "$0" $blob | tar -tz; done; true', "opt/troupe/"),
+                ("*-%s.maven.tgz", 'tar -xf "$0" && "$1" -m zipfile -e repository/io/troupe/troupe-node/*/*.jar . && '
+                                   '"$1" -m zipfile -l troupe-node-*.zip', "")):
+            with self.subTest(pattern), tempfile.TemporaryDirectory() as scratch:
+                files = run("sh", "-c", listing, download(pattern % platform.machine()), sys.executable, cwd=scratch)
+                for name in "troupe", "work":
+                    self.assertIn(f"{path}share/troupe/{name}.proto", files)
+
     def test_its_conformance_suite_runs(self) -> None:
         home = self.install(platform.machine()).home
         self.assertIn("1 passed", run(home + "/share/troupe/conformance/run.py", "--language", "c", "transactions"))
