@@ -24,7 +24,7 @@ struct shared {
 
 struct options {
 	uint64_t first, count;
-	uint32_t jobs, trace_seconds, progress_seconds, leaning;
+	uint32_t jobs, trace_seconds, progress_seconds, budget_seconds, leaning;
 	bool verbose, keep_going, digest;
 	uint64_t file_seeds[SEEDS_MAX];
 	uint32_t file_count;
@@ -147,11 +147,12 @@ static uint64_t seed_of(uint64_t number)
 				       : opt.first + (number - opt.file_count);
 }
 
-static void job(uint32_t slot)
+static void job(uint32_t slot, double began)
 {
 	for (;;) {
 		uint64_t number = shared->next++;
-		if (number >= opt.count + opt.file_count) {
+		bool is_late = opt.budget_seconds > 0 && seconds() - began >= opt.budget_seconds;
+		if (number >= opt.count + opt.file_count || (is_late && number > opt.file_count)) {
 			break;
 		}
 		shared->seed[slot] = seed_of(number);
@@ -160,13 +161,13 @@ static void job(uint32_t slot)
 	exit(0);
 }
 
-static pid_t start_job(uint32_t slot)
+static pid_t start_job(uint32_t slot, double began)
 {
 	fflush(NULL);
 	pid_t pid = fork();
 	if (pid == 0) {
 		prctl(PR_SET_PDEATHSIG, SIGKILL);
-		job(slot);
+		job(slot, began);
 	}
 	RT_ASSERT(pid > 0);
 	return pid;
@@ -269,7 +270,7 @@ static uint32_t run_all(double began)
 	uint32_t running = opt.jobs;
 	uint32_t failed = 0;
 	for (uint32_t i = 0; i < opt.jobs; i++) {
-		pids[i] = start_job(i);
+		pids[i] = start_job(i, began);
 	}
 	while (running > 0) {
 		int status = 0;
@@ -293,7 +294,7 @@ static uint32_t run_all(double began)
 			}
 			return failed;
 		}
-		pids[slot] = start_job(slot);
+		pids[slot] = start_job(slot, began);
 		running++;
 	}
 	return failed;
@@ -332,13 +333,16 @@ static void read_file(const char *path)
 static void parse(int argc, char **argv)
 {
 	int c;
-	while ((c = getopt(argc, argv, "s:n:j:f:t:p:l:vkd")) != -1) {
+	while ((c = getopt(argc, argv, "s:n:b:j:f:t:p:l:vkd")) != -1) {
 		switch (c) {
 		case 's':
 			opt.first = number(optarg);
 			break;
 		case 'n':
 			opt.count = number(optarg);
+			break;
+		case 'b':
+			opt.budget_seconds = (uint32_t)number(optarg);
 			break;
 		case 'j':
 			opt.jobs = (uint32_t)number(optarg);

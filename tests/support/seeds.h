@@ -4,6 +4,7 @@
  *
  *   -s first    the first seed
  *   -n seeds    the number of seeds: runs first to first + n - 1
+ *   -b seconds  begins no further seed of those n after this time
  *   -f file     also runs the seeds in the file, one on each line; # starts a comment
  *   -j jobs     the number of processes
  *   -k          keeps going after a seed has failed
