@@ -52,7 +52,8 @@ def arguments() -> argparse.Namespace:
     parser.add_argument("--short", action="store_true", help="leave out some protocol rows, as CI does")
     parser.add_argument("--jobs", type=int, default=6 * (os.cpu_count() or 2), help="rows at once (default: 6 a core)")
     parser.add_argument("--seconds", type=float, default=60, help="to wait for anything (default: 60)")
-    parser.add_argument("--seed", type=int, default=random.randrange(10**6), help="of the amounts")
+    parser.add_argument("--seed", type=int, default=random.randrange(10**6), help="of the amounts and the sample")
+    parser.add_argument("--sample", type=int, metavar="N", help="run only N of the rows, chosen by the seed")
     parser.add_argument("--keep", action="store_true", help="keep sources, logs and data of rows that fail")
     parser.add_argument("-v", "--verbose", action="store_true", help="print the message of every outcome")
     return parser.parse_args()
@@ -111,6 +112,9 @@ def main() -> int:
     if not changes:
         sys.exit(f"no row is called {' or '.join(args.rows)}; see changes.py and README.md in {HERE}")
     pairs = [(change, language) for change in changes for language in languages if applies(change, language)]
+    if args.sample:
+        chosen = random.Random(args.seed).sample(range(len(pairs)), min(args.sample, len(pairs)))
+        pairs = [pairs[index] for index in sorted(chosen)]
     for change, language in pairs:
         if isinstance(change, Change) and change is not EVICTED and not language.has(change.name):
             sys.exit(f'{language.name}/changes.txt lacks "== {change.name} after"; write it, or "skip" and a reason')
