@@ -2,25 +2,29 @@
 """Breaks one rule of consensus at a time and shows which tests notice.
 
     tests/mutants/mutants.py [--few] [--all] [--only NAME,NAME] [--since COMMIT] [--without LANE] [--seeds N] [--keep]
+                             [--seconds N [--seed N]] [--build]
 
 list.toml says what to break: a text that must occur exactly once in its file (else the list has
 rotted, which is an error) and what to put there. Each mutant is compiled into the programs of the
 lanes. The test that the list names runs first, then the lanes in the order of their cost, until one
-program kills it: a failed or aborted test, a violation, a hang. First the unbroken code must pass all lanes. Exit code 1: a mutant survives, or the directed
-test that the list names for it does not see it. Run by `make mutants`; builds what it needs, for
+program kills it: a failed or aborted test, a violation, a hang. A kill counts only if the unbroken code passes that test or seed.
+Exit code 1: a mutant survives, or the directed test that the list names for it does not see it. Run by `make mutants`; builds what it needs, for
 debugging. If each chosen mutant names its test or its seeds, only those programs are built and run.
 Standard library only.
 """
 
 import argparse
 import concurrent.futures
+import functools
 import glob
 import os
+import random
 import re
 import shlex
 import shutil
 import subprocess
 import sys
+import threading
 import time
 import tomllib
 
@@ -28,6 +32,8 @@ ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__)
 OUT = os.path.join("build", "mutants")
 BUILT = os.path.join("build", "debug")  # or as --variant says
 HANGS = "hangs"
+CONTROL = os.path.join(OUT, "control")
+LINKING_CONTROL = threading.Lock()
 
 
 class Rotten(Exception):
@@ -98,6 +104,31 @@ def run(command, seconds, env=None):
     return done.stdout.strip() or "exit code %d" % done.returncode
 
 
+@functools.cache
+def unbroken(program):
+    """Links the program as for a mutant, but without one."""
+    directory = os.path.join(CONTROL, os.path.dirname(program.name))
+    os.makedirs(directory, exist_ok=True)
+    return program.link_with({}, directory)
+
+
+@functools.cache
+def control(program, words, seconds, only):
+    """Raises Rotten unless the unbroken code passes the run that has killed a mutant."""
+    with LINKING_CONTROL:
+        binary = unbroken(program)
+    if end := run([binary, *words], seconds, {"CASES": only} if only else None):
+        raise Rotten("the unbroken code fails too: %s %s\n%s" % (program.name, shlex.join(words), end[-300:]))
+
+
+def narrowed(words, end):
+    """Returns a simulator's arguments for only the seed that has failed. Other programs keep theirs."""
+    seed = re.search(r"^FAILED seed (\d+)", end, re.M)
+    if not seed:
+        return tuple(words)
+    return (*re.sub(r"-[fnsj] \S+", "", " ".join(words)).split(), "-s", seed[1], "-n", "1")
+
+
 class Lane:
     """Some programs; kill() names the tests that fail and the first reason."""
 
@@ -129,10 +160,12 @@ class Lane:
                 work = []
                 for program in some:
                     binary = program.link_with(dict(objects), directory)
-                    work += [(test, [binary, test]) for test in program.tests if only in (None, test)] or \
-                            [(os.path.basename(program.name), [binary, *words])]
-                for (test, _), end in zip(work, pool.map(lambda item: run(item[1], self.seconds, cases), work)):
+                    work += [(test, [binary, test], program) for test in program.tests if only in (None, test)] or \
+                            [(os.path.basename(program.name), [binary, *words], program)]
+                ends = pool.map(lambda item: run(item[1], self.seconds, cases), work)
+                for (test, command, program), end in zip(work, ends):
                     if end is not None:
+                        control(program, narrowed(command[1:], end), self.seconds, only)
                         named = re.findall(r"^\[  FAILED  \] (\w+)$", end, re.M)
                         failures += [(name, end) for name in dict.fromkeys(named)] or [(test, end)]
                 if failures:
@@ -271,28 +304,14 @@ def try_mutant(mutant, all_lanes, args):
     return killers, first, time.monotonic() - began
 
 
-def attempt(mutant, all_lanes, args):
-    """Of try_mutant, or why the mutant cannot be tried."""
+def attempt(mutant, all_lanes, args, began):
+    """Of try_mutant, or why the mutant cannot be tried, or None if the time is over."""
+    if args.seconds and time.monotonic() > began + args.seconds:
+        return None
     try:
         return try_mutant(mutant, all_lanes, args)
     except Rotten as why:
         return str(why)
-
-
-def control(all_lanes, args):
-    directory = os.path.join(OUT, "control")
-    os.makedirs(directory, exist_ok=True)
-    bad = False
-    for lane in all_lanes:
-        began = time.monotonic()
-        failures = lane.kill({}, directory, args.jobs)
-        tests = sum(max(1, len(p.tests)) for p in lane.programs)
-        print("control: %-9s %3d tests, %5.1f s%s" % (
-            lane.name, tests, time.monotonic() - began, "" if not failures else "  FAILED"), flush=True)
-        for test, end in failures:
-            print("    %s: %s" % (test, end[-300:]))
-        bad = bad or bool(failures)
-    return not bad
 
 
 def report(mutant, killers, failures, seconds):
@@ -325,6 +344,9 @@ def main():
     parser.add_argument("--jobs", type=int, default=os.cpu_count() or 2, metavar="N")
     parser.add_argument("--keep", action="store_true", help="keep the broken sources and programs")
     parser.add_argument("--variant", default="debug", help="the build to use (default: debug)")
+    parser.add_argument("--seconds", type=float, metavar="N", help="take them in a random order, and only for so long")
+    parser.add_argument("--seed", type=int, default=random.randrange(10**6), metavar="N", help="of that order")
+    parser.add_argument("--build", action="store_true", help="only build the tests")
     args = parser.parse_args()
     BUILT = os.path.join("build", args.variant)
     os.chdir(ROOT)
@@ -348,24 +370,31 @@ def main():
     all_lanes = [lane for lane in all_lanes if lane.programs]
     programs = [p for lane in all_lanes for p in lane.programs]
     build(programs)
+    if args.build:
+        return 0
     link_lines(programs)
     began = time.monotonic()
-    if not control(all_lanes, args):
-        return 1
+    if args.seconds:
+        print("seed %d" % args.seed)
+        random.Random(args.seed).shuffle(mutants)
     print("\n%-40s %-4s %-9s %5s  %s" % ("mutant", "rule", "killed by", "s", "test"))
     for why in rotten:
         print("ROTTEN: %s" % why)
-    killed, good = 0, True
+    tried, killed, good = 0, 0, True
     with concurrent.futures.ThreadPoolExecutor(args.jobs) as pool:
-        for mutant, found in zip(mutants, pool.map(lambda m: attempt(m, all_lanes, args), mutants)):
+        for mutant, found in zip(mutants, pool.map(lambda m: attempt(m, all_lanes, args, began), mutants)):
+            if found is None:
+                continue
+            tried += 1
             if isinstance(found, str):
                 print(found)
                 good = False
                 continue
             killed += bool(found[0])
             good = report(mutant, *found) and good
-    print("%.0f s" % (time.monotonic() - began))
-    print("%d mutants, %d killed" % (len(mutants), killed))
+    shutil.rmtree(CONTROL, ignore_errors=True)
+    print("%.0f s, %d of %d tried" % (time.monotonic() - began, tried, len(mutants)))
+    print("%d mutants, %d killed" % (tried, killed))
     return 0 if good and not rotten else 1
 
 
