@@ -64,7 +64,7 @@ SHORT = (
 	("a sweep on a full disk", ["sweeps.py", "-k", "stalls"], 480),
 	("growing and shrinking", ["grow.py", "--shards", "16", "--rate", "1000", "--seconds", ".5"],
 	 600),
-	("fail-over", ["failover.py", "--rounds", "3", "--planned", "1", "--drains", "0", "--slack", "10"],
+	("fail-over", ["failover.py", "--rounds", "3", "--planned", "1", "--drains", "0"],
 	 600),
 	("cluster under faults", ["cluster.py", "--short", "--seconds", "15", "--epoch", "10",
 	                          "--rate", "1500"], 600),
@@ -82,7 +82,7 @@ def one(name, words, seconds, seed):
 	"""Runs it; "ok", "FAILED" or "SKIPPED", and its last lines. Its output is indented, so that
 	nobody takes its summary for ours."""
 	script = words[0].endswith(".py")
-	if seed is not None and not words[0].startswith(("test_", "sweeps")):
+	if seed is not None and not words[0].startswith(("test_", "sweeps", "upgrade")):
 		words = [*words, "--seed" if script else "-s", str(seed)]
 	begin = time.monotonic()
 	run = subprocess.Popen([sys.executable, os.path.join(HERE, words[0]), *words[1:]] if script else words,

@@ -191,7 +191,7 @@ class Round(storm.Round):
     def restore_all(self, before: int) -> None:
         troupe("backup", "verify", self.place)
         sizes = [size for size in SIZES if size != self.size]
-        network = net.make(max(sizes), self.rnd)
+        network = net.make(max(sizes))
         try:
             for index in range(len(self.epochs)):
                 turn = before + index

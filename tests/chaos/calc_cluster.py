@@ -162,7 +162,7 @@ def main():
 	rnd = random.Random(seed)
 	print(f"calc_cluster: seed {seed}", flush=True)
 	with rig.Scratch("calc") as scratch:
-		network = net.make(got.nodes, rnd)
+		network = net.make(got.nodes)
 		cluster = nodes.Cluster(os.path.join(scratch.path, "cluster"), network, got.nodes, TIMING)
 		try:
 			cluster.begin(got.nodes)

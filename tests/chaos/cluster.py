@@ -5,7 +5,7 @@
 
 Rounds: a new cluster each, of 3 to 9 nodes, where no node may hold every shard, with a random number
 of shards and random settings. In every epoch of a round Python clients and the C client library load all nodes, faults run from the
-seed (faults.py), then everything is healed. Within 15 seconds all replicas must be equal by content
+seed (faults.py), then everything is healed. All replicas must become equal by content
 hash; every command has its answer; the streams and the feed of any node explain the histories (history.py);
 subscribers that followed meanwhile saw every event once and in order (subscribers.py); a view node beside
 the cluster, killed now and then, shows what the streams have (views.py); timers and effects
@@ -33,7 +33,7 @@ import subscribers
 import views
 import wire as w
 
-HEAL_SECONDS = 15
+HEAL_SECONDS = 60  # only ends the wait; equal_after_s reports the time
 TIMING = ["--election-ms", "300"]
 SIZES = (4, 3, 6, 5, 9)
 
@@ -214,7 +214,7 @@ class Round:
 		shards = rnd.choice((8, 16)) if got.short else rnd.choice((4, 16, 64, 64))
 		self.shards = shards
 		self.scratch = rig.Part(os.path.join(scratch.path, f"round.{number}"))
-		self.network = net.make(self.size + 1, rnd)
+		self.network = net.make(self.size + 1)
 		self.cluster = nodes.Cluster(
 			os.path.join(self.scratch.path, "cluster"), self.network, self.size + 1, TIMING,
 			["--shards", str(shards), "--replication", str(self.replication)])
@@ -357,6 +357,8 @@ def main():
 	seed = rig.seed_of(got.seed)
 	rnd = random.Random(seed)
 	print(f"cluster: seed {seed}", flush=True)
+	if not got.short:
+		faults.Storm.untried = rnd.sample(list(faults.Storm.KINDS), len(faults.Storm.KINDS))
 	gc.disable()  # millions of small tuples and hardly a cycle
 	total, begin, number = Total(), time.monotonic(), 0
 	with rig.Scratch("cluster", got.keep) as scratch:
@@ -374,6 +376,8 @@ def main():
 				rig.shutil.rmtree(round_.scratch.path, ignore_errors=True)
 			number += 1
 		total.show(time.monotonic() - begin, round_.network)
+		if faults.Storm.untried:
+			print("  never begun:", *faults.Storm.untried)
 		scratch.keep |= not good
 	return 0 if good else 1
 

@@ -57,7 +57,7 @@ def settle(scratch, name, rnd, seed, kill_tail=True):
 	"""Makes a data folder with tables (a clean stop) and more in the journal (a kill after more
 	commands). Returns (folder, truth)."""
 	data = os.path.join(scratch.path, name)
-	daemon = rig.Daemon(data, rig.free_port(rnd), os.path.join(scratch.path, f"{name}.log"),
+	daemon = rig.Daemon(data, rig.free_port(), os.path.join(scratch.path, f"{name}.log"),
 	                    rig.SHORT_JOURNAL + ("--shards", "8"))
 	daemon.start()
 	daemon.wait_ready()
@@ -86,13 +86,13 @@ def settle(scratch, name, rnd, seed, kill_tail=True):
 class Trial:
 	"""A copy of a data folder with one damage, and a node started on it."""
 
-	def __init__(self, scratch, data, rnd):
+	def __init__(self, scratch, data):
 		self.folder = os.path.join(scratch.path, "trial")
 		shutil.rmtree(self.folder, ignore_errors=True)
 		shutil.copytree(data, self.folder)
 		log = os.path.join(scratch.path, "trial.log")
 		open(log, "wb").close()
-		self.daemon = rig.Daemon(self.folder, rig.free_port(rnd), log)
+		self.daemon = rig.Daemon(self.folder, rig.free_port(), log)
 
 	def path(self, name):
 		return os.path.join(self.folder, name)
@@ -231,13 +231,13 @@ def cuts_of(record, limit, rnd):
 	return sorted(places)
 
 
-def unfinished(scratch, data, truth, rnd):
+def unfinished(scratch, data, truth):
 	"""Sends one more command to a copy of data that dies before the sync of it. Returns
 	(folder, operation)."""
 	folder = os.path.join(scratch.path, "unfinished")
 	shutil.rmtree(folder, ignore_errors=True)
 	shutil.copytree(data, folder)
-	daemon = rig.Daemon(folder, rig.free_port(rnd), os.path.join(scratch.path, "unfinished.log"))
+	daemon = rig.Daemon(folder, rig.free_port(), os.path.join(scratch.path, "unfinished.log"))
 	trigger = os.path.join(scratch.path, "trigger")
 	daemon.start(rig.faulty("sync:kill", MATCH=".journal", TRIGGER=trigger))
 	daemon.wait_ready()
@@ -278,11 +278,11 @@ def torn(scratch, got, rnd, seed):
 	"""Both cases of a torn tail. Returns figures."""
 	data, truth = settle(scratch, "torn", rnd, seed)
 	figures = collections.Counter()
-	folder, entity = unfinished(scratch, data, truth, rnd)
+	folder, entity = unfinished(scratch, data, truth)
 	segment = newest_segment(folder)
 	record = groups_of(os.path.join(folder, segment))[-1]
 	for number, at in enumerate(cuts_of(record, got.torn, rnd)):
-		trial = Trial(scratch, folder, rnd)
+		trial = Trial(scratch, folder)
 		tear(trial.path(segment), at, number)
 		trial.daemon.start()
 		try:
@@ -300,7 +300,7 @@ def torn(scratch, got, rnd, seed):
 	record = groups_of(os.path.join(data, segment))[-1]
 	names = [os.path.basename(segment)]
 	for number, at in enumerate(cuts_of(record, got.torn, rnd)):
-		trial = Trial(scratch, data, rnd)
+		trial = Trial(scratch, data)
 		tear(trial.path(segment), at, number)
 		try:
 			how = trial.run(truth, names, 3)
@@ -375,7 +375,7 @@ def flip(scratch, got, rnd, seed):
 	figures, problems = collections.Counter(), []
 	for kind, paths in sorted(files_by_kind(data).items()):
 		for path, bit in places(data, paths, got.flips, rnd):
-			trial = Trial(scratch, data, rnd)
+			trial = Trial(scratch, data)
 			flip_bit(trial.path(path), bit)
 			try:
 				how = trial.run(truth, [os.path.basename(path)], 10)
@@ -409,7 +409,7 @@ def lose(scratch, got, rnd, seed):
 	for kind, paths in sorted(files_by_kind(data).items()):
 		for path in paths[:got.flips]:
 			for harm in (os.unlink, cut_file, hole):
-				trial = Trial(scratch, data, rnd)
+				trial = Trial(scratch, data)
 				harm(trial.path(path))
 				names = [os.path.basename(path)]
 				# RocksDB looks for a table under its old ending as well and names that one.
@@ -434,7 +434,7 @@ class Sufferer:
 		os.makedirs(self.folder)
 		self.trigger = os.path.join(self.folder, "trigger")
 		self.rnd, self.seed = rnd, seed
-		self.daemon = rig.Daemon(data, rig.free_port(rnd), os.path.join(self.folder, "log"),
+		self.daemon = rig.Daemon(data, rig.free_port(), os.path.join(self.folder, "log"),
 		                         rig.SHORT_JOURNAL)
 		self.daemon.start()
 		self.daemon.wait_ready()

@@ -10,8 +10,9 @@ one sees what the machine itself costs. Per account on a shard that the node led
 two answers around that moment. Accounts on other shards must see no error; clients that know only one
 other node show that without the library's help, clients that know all nodes show what an application sees.
 
-All nodes are on one disk. Rounds in which the disk itself stood still are shown and not judged; with
-CHAOS_TMP=/dev/shm there is none.
+The run fails if a call of a client that knows all nodes fails, or if a deposit is lost or doubled. The pauses
+are reported beside their aims and decide nothing, because they depend on the machine: all nodes share its cores
+and its disk. Rounds in which that disk stood still are left out of the comparison; CHAOS_TMP=/dev/shm avoids them.
 """
 import argparse
 from collections import Counter
@@ -26,6 +27,7 @@ import nodes
 import rig
 import stalls
 import watch
+import wire
 
 TIMING = ["--election-ms", "300", "--heartbeat-ms", "50"]
 SLOTS = 4
@@ -49,7 +51,7 @@ class Event:
 class Rig:
 	def __init__(self, folder, got, rnd):
 		self.rnd, self.shards = rnd, got.shards
-		self.network = net.make(SLOTS, rnd)
+		self.network = net.make(SLOTS)
 		self.cluster = nodes.Cluster(os.path.join(folder, "cluster"), self.network, SLOTS, TIMING,
 		                             ["--shards", str(got.shards), "--replication", "3"])
 		self.events, self.folder = [], folder
@@ -142,9 +144,24 @@ class Rig:
 	def end(self):
 		self.watch.finish()
 		self.stalls.finish()
+		self.check_balances()
 		bad = self.cluster.stop()
 		if bad:
 			raise RuntimeError(f"ended with {bad} after SIGTERM")
+
+	def check_balances(self):
+		"""An account's first acknowledged call opens it, and each later one deposits 1. A call that has
+		failed may or may not have taken effect."""
+		link = wire.connect(self.cluster.members()[0].rpc)
+		try:
+			for (_, account), rows in self.watch.streams.items():
+				acknowledged = sum(seen.code == "OK" for seen in rows)
+				balance = wire.read_balance(link, account)[1] if acknowledged else -1
+				if not acknowledged - 1 <= balance <= len(rows) - 1:
+					raise RuntimeError(f"{account} has a balance of {balance} after {len(rows)} calls, "
+					                   f"of which {acknowledged} were acknowledged")
+		finally:
+			link.close()
 
 	def kill_everything(self):
 		for one in ("watch", "stalls"):
@@ -188,15 +205,15 @@ class Rig:
 		return out
 
 
-# what, limits of p50, p99 and max in ms
-LIMITS = (("kill -9", 800, 1500, 3000), ("SIGTERM", None, 100, None), ("drain", None, 100, None))
+# what, aims for p50, p99 and max in ms
+AIMS = (("kill -9", 800, 1500, 3000), ("SIGTERM", None, 100, None), ("drain", None, 100, None))
 
 
-def table(rig_, slack):
-	"""Prints the figures; returns what was over its limit."""
-	over = []
+def table(rig_):
+	"""Prints the figures; returns the missed aims, and the errors."""
+	missed, failed = [], []
 	print(f"  {'event':34} {'n':>6} {'p50 ms':>8} {'p99 ms':>8} {'max ms':>8}")
-	for what, *limits in (*LIMITS, *((rest, None, None, None) for rest in ("handed back", "undisturbed"))):
+	for what, *aims in (*AIMS, *((rest, None, None, None) for rest in ("handed back", "undisturbed"))):
 		for tail, gaps in (("", rig_.gaps(what)), (", through another node",
 		                    rig_.gaps_through_others(what)),
 		                   (", led elsewhere", rig_.gaps(what, False))):
@@ -211,24 +228,21 @@ def table(rig_, slack):
 					figures = [watch.percentile(judged, .5), watch.percentile(judged, .99), max(judged)]
 					print(f"    the disk stood still for up to {max(stalls_ms):.0f} ms in "
 					      f"{sum(s >= STALL_MS for s in stalls_ms)} of {len(stalls_ms)} rounds; without them:")
-				for name, figure, limit in zip(("p50", "p99", "max"), figures, limits):
-					if limit is not None:
-						limit *= slack
-						good = figure <= limit
-						print(f"    {'ok  ' if good else 'OVER'} {what} {name} {figure:.0f} ms <= {limit:.0f} ms")
-						if not good:
-							over.append(f"{what} {name}")
-	for what, *_ in LIMITS:
+				for name, figure, aim in zip(("p50", "p99", "max"), figures, aims):
+					if aim is not None:
+						print(f"    {what} {name}: {figure:.0f} ms, aim {aim} ms" + ", missed" * (figure > aim))
+						missed += [f"{what} {name}"] * (figure > aim)
+	for what, *_ in AIMS:
 		if any(e.what == what for e in rig_.events):
 			errors = rig_.errors_elsewhere(what)
-			print(f"    {'OVER' if errors else 'ok  '} {what}: {len(errors)} errors on shards led elsewhere"
+			print(f"    {'FAIL' if errors else 'ok  '} {what}: {len(errors)} errors on shards led elsewhere"
 			      + (f", first of {Counter(e[0] for e in errors)}: {errors[0][1:]}" if errors else ""))
 			if errors:
-				over.append(f"{what} errors elsewhere")
+				failed.append(f"{what} errors elsewhere")
 	errors, calls = rig_.watch.failed(lambda client: len(client) > 1)
-	print(f"    {'OVER' if errors else 'ok  '} {errors} of {calls} calls of clients that know all nodes "
+	print(f"    {'FAIL' if errors else 'ok  '} {errors} of {calls} calls of clients that know all nodes "
 	      "ended without success in the library")
-	return over + ["errors"] * bool(errors)
+	return missed, failed + ["errors"] * bool(errors)
 
 
 def main():
@@ -238,7 +252,6 @@ def main():
 	args.add_argument("--drains", type=int, default=3)
 	args.add_argument("--seed", type=int)
 	args.add_argument("--shards", type=int, default=64)
-	args.add_argument("--slack", type=float, default=1, help="limits are so many times as high")
 	got = args.parse_args()
 	seed = rig.seed_of(got.seed)
 	rnd = random.Random(seed)
@@ -252,16 +265,16 @@ def main():
 			for one in todo:
 				one()
 			r.end()
-			over = table(r, got.slack)
-		except (RuntimeError, OSError) as error:
+			missed, failed = table(r)
+		except (RuntimeError, OSError, wire.ReadError) as error:
 			print(f"FOUND {type(error).__name__}: {error}", flush=True)
 			scratch.keep = True
 			return 1
 		finally:
 			r.kill_everything()
 	rig.show("failover", {"rounds": got.rounds, "planned": got.planned, "drains": got.drains,
-	                      "over": "; ".join(over) or "none"})
-	return 1 if over else 0
+	                      "missed_aims": "; ".join(missed) or "none", "failed": "; ".join(failed) or "none"})
+	return 1 if failed else 0
 
 
 if __name__ == "__main__":

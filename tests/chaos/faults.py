@@ -111,10 +111,16 @@ class Storm:
 	         "disk": 5, "restart": 4, "rolling": 1.5, "all": 1.2, "isolate": 9, "halves": 4,
 	         "one_way": 9, "pair": 5, "flap": 5, "move": 16, "members": 2, "clock": 10, "kill_at_due": 8}
 
+	untried = []  # kinds that go first in all storms of this process, so that a run does not miss the rare ones
+
 	def choose(self):
 		"""Starts a random fault that may be now; True when it did."""
 		if any(a.alone for a in self.active):
 			return False
+		for name in self.untried:
+			if name in self.kinds and getattr(self, "try_" + name)():
+				self.untried.remove(name)
+				return True
 		name = self.rnd.choices(list(self.kinds), list(self.kinds.values()))[0]
 		return getattr(self, "try_" + name)()
 

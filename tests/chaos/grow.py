@@ -56,7 +56,7 @@ class Tracker:
 class Grow:
 	def __init__(self, folder, got, rnd):
 		self.rnd, self.got, self.problems = rnd, got, []
-		self.network = net.make(SLOTS, rnd)
+		self.network = net.make(SLOTS)
 		self.cluster = nodes.Cluster(os.path.join(folder, "cluster"), self.network, SLOTS, (),
 		                             ["--shards", str(got.shards)])
 		self.groups, self.folder = got.shards + 1, folder

@@ -108,7 +108,7 @@ def main():
 	rnd = random.Random(seed)
 	print(f"kill: seed {seed}", flush=True)
 	with rig.Scratch("kill", got.keep) as scratch:
-		daemon = rig.Daemon(os.path.join(scratch.path, "data"), rig.free_port(rnd),
+		daemon = rig.Daemon(os.path.join(scratch.path, "data"), rig.free_port(),
 		                    os.path.join(scratch.path, "log"))
 		begin = time.monotonic()
 		daemon.start()

@@ -7,7 +7,6 @@ import atexit
 import glob
 import json
 import os
-import random
 import shutil
 import subprocess
 
@@ -36,17 +35,10 @@ class Loopback:
 	"""Addresses 127.0.0.1, ports of their own. Cuts are not possible."""
 	can_cut = False
 
-	def __init__(self, count, rnd, why):
-		self.why, self.ports = why, {}
-		for k in range(1, count + 1):
-			self.ports[k] = (self.free_port(rnd), self.free_port(rnd))
-
-	def free_port(self, rnd):
+	def __init__(self, count, why):
 		import rig  # it imports the load, which knows nothing of networks
-		while True:
-			port = rig.free_port(rnd)
-			if all(port not in pair for pair in self.ports.values()):
-				return port
+		self.why = why
+		self.ports = {k: (rig.free_port(), rig.free_port()) for k in range(1, count + 1)}
 
 	def rpc(self, k):
 		return "127.0.0.1", self.ports[k][0]
@@ -179,7 +171,7 @@ def sweep():
 			subprocess.run(["ip", "netns", "del", name], capture_output=True)
 
 
-def make(count, rnd=random):
+def make(count):
 	"""The best network this machine has, for nodes 1..count."""
 	why = missing()
 	if why is None and os.environ.get("CHAOS_NET") != "loopback":
@@ -187,7 +179,7 @@ def make(count, rnd=random):
 			return Namespaces(count)
 		except OSError as error:
 			why = str(error)
-	return Loopback(count, rnd, why or "CHAOS_NET=loopback")
+	return Loopback(count, why or "CHAOS_NET=loopback")
 
 
 def both(a_side, b_side):

@@ -164,7 +164,7 @@ class Cutter:
 
 def honest(got, scratch, disk, rnd, seed):
 	"""The real thing. Returns (figures, verdict)."""
-	daemon = rig.Daemon(os.path.join(disk.path, "data"), rig.free_port(rnd),
+	daemon = rig.Daemon(os.path.join(disk.path, "data"), rig.free_port(),
 	                    os.path.join(scratch.path, "log"), rig.SHORT_JOURNAL)
 	daemon.start()
 	try:
@@ -192,7 +192,7 @@ def control(got, scratch, disk, rnd, seed):
 	"""The same with a sync that does nothing: has to be found out. Returns how."""
 	folder = os.path.join(scratch.path, "control")
 	os.makedirs(folder)
-	daemon = rig.Daemon(os.path.join(disk.path, "liar"), rig.free_port(rnd),
+	daemon = rig.Daemon(os.path.join(disk.path, "liar"), rig.free_port(),
 	                    os.path.join(folder, "log"))
 	daemon.start()
 	daemon.wait_ready()

@@ -10,7 +10,6 @@ but every transfer that it has the debit of must come to one end.
 import argparse
 import collections
 import os
-import random
 import subprocess
 import sys
 import time
@@ -74,7 +73,7 @@ def main() -> int:
     got = args.parse_args()
     seed = rig.seed_of(got.seed)
     print(f"recovery: seed {seed}", flush=True)
-    network = net.make(3, random.Random(seed))
+    network = net.make(3)
     if not network.can_cut:
         print(f"SKIPPED: the network cannot be cut: {network.why}")
         return SKIPPED

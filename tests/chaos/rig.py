@@ -1,5 +1,8 @@
 """What all chaos runs share: the daemon under test, its folder, and the verdict at the end."""
 import collections
+import contextlib
+import functools
+import itertools
 import os
 import random
 import shutil
@@ -43,12 +46,23 @@ def faulty(fault, **more):
 	        **{f"FS_{k}": str(v) for k, v in more.items()}}
 
 
-def free_port(rnd):
+@functools.cache
+def port_block():
+	"""Reserves 200 ports among the chaos runs of this machine, so that none takes the port of another's
+	node while that is down. Returns the lock, which lasts as long as the process, and the even ports in turn."""
+	lock = socket.socket(socket.AF_UNIX)
+	for first in range(20_000, 27_000, 200):
+		with contextlib.suppress(OSError):
+			lock.bind(f"\0troupe-chaos-ports-{first}")
+			return lock, itertools.cycle(range(first, first + 200, 2))
+	raise RuntimeError("other chaos runs have reserved all ports from 20,000 to 27,000")
+
+
+def free_port():
 	"""A free port below the range of outgoing connections, so that no reconnecting client can sit
 	on it while the node is down. The next port, where a node listens for nodes by default, is
 	free too, and is never returned. tests/compat has fixed ports from 27,000 on."""
-	while True:
-		port = rnd.randrange(20_000, 27_000, 2)
+	for port in port_block()[1]:
 		with socket.socket() as rpc, socket.socket() as peers:
 			try:
 				rpc.bind(("127.0.0.1", port))

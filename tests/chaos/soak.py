@@ -113,7 +113,7 @@ class Weather(faults.Storm):
         super().__init__(cluster, rnd, 1)
         self.longest_s, self.journal, self.heap = longest_s, journal, heap
         network = cluster.network
-        self.http = [(n.rpc[0], 7480 if network.can_cut else network.free_port(rnd)) for n in cluster.nodes]
+        self.http = [(n.rpc[0], 7480 if network.can_cut else rig.free_port()) for n in cluster.nodes]
 
     def options(self, n: nodes.Node) -> list[str]:
         return ["--http", "%s:%d" % self.http[n.k - 1], *(["--journal", self.journal] if self.journal else []),
@@ -318,7 +318,7 @@ def main() -> int:
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))  # so that the nodes and their network go too
     resource.setrlimit(resource.RLIMIT_NOFILE, (got.files, got.files))
     seed = rig.seed_of(got.seed)
-    network = net.make(3, random.Random(seed))
+    network = net.make(3)
     print(f"soak: seed {seed}, {raise_priority(got.nice)}" + f", no cuts: {network.why}" * (not network.can_cut))
     with rig.Scratch("soak") as scratch:
         cluster = nodes.Cluster(scratch.path, network, 3)

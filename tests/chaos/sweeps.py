@@ -2,6 +2,7 @@
 """Sweeps under faults, and the size of a store over time.
 
     sweeps.py [-k killed|power|full|stalls|flat]       SWEEP_STEP=N tries every N-th moment (default: 9)
+                                                       SWEEP_SEED=N chooses the first of them
 
 One of three nodes is killed, loses its power or finds its disk full at a later and later file operation of a sweep
 that deletes and erases, until a sweep has no more of them. The power cuts need what powercut.py needs.
@@ -28,6 +29,7 @@ from receiver import Receiver  # noqa: E402
 from troupe import Client  # noqa: E402
 
 STEP = int(os.environ.get("SWEEP_STEP") or 9)
+FIRST = 1 + int(os.environ.get("SWEEP_SEED") or 0) % STEP
 SMALL = "--journal", "256K", "--snapshot-every", "2"
 DAY_S = 86400
 cluster.SHARDS = 1
@@ -73,8 +75,9 @@ class Faults(cluster.ClusterTest):
         self.directory = own
         self.wait_even(3)
         self.call("schedule", "add", "tick", "every 1s", "account/ticks", "Open")
-        last = next(moment for moment in itertools.count(1, step) if not self.round(victim, fault, moment, after_death))
-        print(f"{fault}: {last // step} faults, up to operation {last}", flush=True)
+        moments = itertools.count(FIRST, step)
+        last = next(moment for moment in moments if not self.round(victim, fault, moment, after_death))
+        print(f"{fault}: {(last - FIRST) // step} faults, up to operation {last}", flush=True)
         self.assertGreater(last, 20)
         victim.terminate()
         self.assertEqual(run_troupe("verify", victim.data).code, DONE)

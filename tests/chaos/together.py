@@ -197,7 +197,7 @@ def main() -> int:
     print(f"together: seed {seed}", flush=True)
     total: collections.Counter[str] = collections.Counter()
     shown: collections.Counter[str] = collections.Counter()
-    with rig.Scratch("together") as scratch, contextlib.closing(net.make(SLOTS + 2, rnd)) as network:
+    with rig.Scratch("together") as scratch, contextlib.closing(net.make(SLOTS + 2)) as network:
         if not network.can_cut:
             print(f"  the network cannot be cut: {network.why}")
         left = got.seconds

@@ -189,7 +189,7 @@ def kill_now_and_then(cluster, bank, rnd, every):
 def run(got, seed, folder):
 	"""(what was found, figures)"""
 	rnd = random.Random(seed)
-	network = net.make(got.nodes, rnd)
+	network = net.make(got.nodes)
 	cluster = nodes.Cluster(folder, network, got.nodes, TIMING)
 	try:
 		cluster.begin(got.nodes)

@@ -1,17 +1,13 @@
 #!/usr/bin/env python3
 """A data folder that a single node wrote before there were clusters becomes a member of one.
 
-    upgrade.py [--seed N]
-
 The folder (first_issue/) is opened by a node with cluster options; two more nodes join it. Every stream
 is the old one on each of the three nodes, commands that were answered back then are recognised, the
 cluster takes new ones, and does all this without the node that brought the data.
 """
-import argparse
 import json
 import lzma
 import os
-import random
 import sys
 import tarfile
 import time
@@ -112,13 +108,9 @@ def whole(cluster, streams):
 
 
 def main():
-	args = argparse.ArgumentParser(description=__doc__.split("\n")[0])
-	args.add_argument("--seed", type=int)
-	seed = rig.seed_of(args.parse_args().seed)
-	print(f"upgrade: seed {seed}", flush=True)
 	streams = recorded()
 	with rig.Scratch("upgrade") as scratch:
-		network = net.make(3, random.Random(seed))
+		network = net.make(3)
 		cluster = nodes.Cluster(os.path.join(scratch.path, "cluster"), network, 3, TIMING)
 		try:
 			found = whole(cluster, streams)

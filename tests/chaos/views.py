@@ -15,7 +15,7 @@ class ViewNode:
 	def __init__(self, folder, cluster, rnd):
 		self.rnd, self.kills, self.events = rnd, 0, 0
 		feed = ",".join("tcp://%s:%d" % w.address_of(node) for node in cluster.addresses())
-		self.daemon = rig.Daemon(os.path.join(folder, "views"), rig.free_port(rnd), os.path.join(folder, "log.views"),
+		self.daemon = rig.Daemon(os.path.join(folder, "views"), rig.free_port(), os.path.join(folder, "log.views"),
 		                         ["--roles", "view", "--feed", feed, "--projection", "bank_totals",
 		                          "--projection", "account_list"])
 		self.daemon.start()

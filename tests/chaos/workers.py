@@ -65,7 +65,7 @@ class Stage:
 
     def __init__(self, folder: str, rnd: random.Random, got: argparse.Namespace, language: str) -> None:
         self.rnd, self.got, self.scratch = rnd, got, rig.Part(folder)
-        self.network = net.make(SLOTS + 4, rnd)
+        self.network = net.make(SLOTS + 4)
         self.cluster = nodes.Cluster(folder, self.network, SLOTS, [*cluster.TIMING, "--examples", "no"],
                                      ["--shards", "8"])
         programs = (PYTHON, TYPESCRIPT, JAVA, JAVA) if got.java else (PYTHON, TYPESCRIPT) * 2

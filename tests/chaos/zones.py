@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
 """Clusters in three zones lose one zone after another, under load.
 
-    zones.py [--nodes 6,9] [--seed N] [--limit 3]
+    zones.py [--nodes 6,9] [--seed N]
 
 The nodes join without zones, and get them in a rolling restart. After each kill of a zone, every shard must accept a
-command within --limit seconds, at the default election timeout. The histories are checked as in cluster.py.
+command again. That time is reported, for the default election timeout. The histories are checked as in cluster.py.
 """
 import argparse
 import os
@@ -23,6 +23,7 @@ import wire  # noqa: E402
 
 SHARDS = 64
 ZONES = "abc"
+AIM_SECONDS = 3
 PROBES = 1000  # so many accounts reach every shard
 LOAD = argparse.Namespace(no_library=False, rate=1500, short=True, patience=20, faults=None)
 
@@ -113,23 +114,21 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__.split("\n")[0])
     parser.add_argument("--nodes", default="6,9")
     parser.add_argument("--seed", type=int)
-    parser.add_argument("--limit", type=float, default=3)
     args = parser.parse_args()
     seed = rig.seed_of(args.seed)
     print(f"zones: seed {seed}", flush=True)
-    rnd, slowest = random.Random(seed), 0.0
+    rnd = random.Random(seed)
     for size in map(int, args.nodes.split(",")):
         with rig.Scratch("zones") as scratch:
-            network = net.make(size, rnd)
+            network = net.make(size)
             cluster = nodes.Cluster(os.path.join(scratch.path, "cluster"), network, size, [], ["--shards", str(SHARDS)])
             try:
                 seconds = lose_zones(scratch, cluster, size, rnd)
             finally:
                 cluster.kill()
                 network.close()
-        rig.show("zones", {"nodes": size, "all_shards_serve_after_s": seconds})
-        slowest = max(slowest, *seconds)
-    return int(slowest > args.limit)
+        rig.show("zones", {"nodes": size, "all_shards_serve_after_s": seconds, "aim_s": AIM_SECONDS})
+    return 0
 
 
 if __name__ == "__main__":
