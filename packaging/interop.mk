@@ -15,9 +15,9 @@ interop-tools:
 
 # pynng has no build for Python 3.15.
 PYNNG_PYTHON ?= python$(file < tests/interop/.python-version)
-.PHONY: interop interop-sdks
-interop: $(addprefix interop-,metrics kafka history bucket oidc helm webhooks jvm sdks)
-interop-sdks: sdk interop-tools
+.PHONY: interop interop-sp interop-sdks
+interop: $(addprefix interop-,metrics kafka history bucket oidc helm webhooks jvm sp sdks upgrade)
+interop-sp:
 	$(Q)$(MAKE) --no-print-directory V=release all
 	$(Q)[ -x $(INTEROP)/pynng/bin/python ] || $(PYNNG_PYTHON) -m venv $(INTEROP)/pynng
 	$(Q)$(INTEROP)/pynng/bin/pip install --quiet --disable-pip-version-check pynng==0.9.0
@@ -26,6 +26,8 @@ interop-sdks: sdk interop-tools
 	else echo "mangos: skipped, no Go compiler"; rm -f $(INTEROP)/mangos; fi
 	$(Q)python3 tests/interop/run.py "$(INTEROP)/pynng/bin/python tests/interop/pynng_client.py" \
 	  $(if $(shell command -v go),"$(INTEROP)/mangos")
+interop-sdks: sdk interop-tools
+	$(Q)$(MAKE) --no-print-directory V=release all
 	$(Q)python3 tests/interop/python.py
 	$(Q)python3 tests/interop/python_types.py
 	$(Q)python3 tests/interop/typescript.py
@@ -45,15 +47,27 @@ interop-jvm: install-java interop-tools
 	$(Q)$(PYTHON) tests/interop/java_tutorial.py
 	$(Q)$(PYTHON) tests/interop/jvm_examples.py
 
+# A rolling upgrade from the previous release, which is built once from its commit.
+PREVIOUS := fea6bdd0
+.PHONY: interop-previous interop-upgrade
+interop-previous: $(INTEROP)/$(PREVIOUS).ok
+$(INTEROP)/$(PREVIOUS).ok:
+	$(Q)mkdir -p $(basename $@) && git archive $(PREVIOUS) | tar -x -C $(basename $@)
+	$(Q)$(MAKE) --no-print-directory -C $(basename $@) V=release trouped && touch $@
+interop-upgrade: interop-previous
+	$(Q)$(MAKE) --no-print-directory V=release tools
+	$(Q)$(PYTHON) tests/interop/rolling_upgrade.py $(INTEROP)/$(PREVIOUS)
+
 # Backups against a real S3 server. WEED=program uses that SeaweedFS instead of conda-forge's.
 WEED ?= $(CURDIR)/$(INTEROP)/seaweedfs/bin/weed
+BUCKET_ROUNDS ?= 20
 .PHONY: interop-bucket
 interop-bucket:
 	$(Q)$(MAKE) --no-print-directory V=release all
 	$(Q)[ -x $(WEED) ] || $(call conda,$(CURDIR)/$(INTEROP)/seaweedfs,seaweedfs=4.18)
 	$(Q)if [ -x $(WEED) ]; then export WEED=$(WEED); \
 	  $(PYTHON) tests/integration/backup_bucket.py && $(PYTHON) tests/integration/backup_follow.py && \
-	  $(PYTHON) tests/integration/backup_standby.py && $(PYTHON) tests/interop/bucket.py loss; \
+	  $(PYTHON) tests/integration/backup_standby.py && $(PYTHON) tests/interop/bucket.py loss --rounds $(BUCKET_ROUNDS); \
 	else echo "SeaweedFS: skipped, no micromamba and no WEED"; fi
 
 .PHONY: interop-oidc
@@ -73,12 +87,13 @@ interop-helm:
 	else echo "Helm: skipped, no micromamba and no KUBERNETES"; fi
 
 # Porcupine, a public checker of linearizability, judges calls to a cluster with sick nodes. It needs a Go compiler.
+# HISTORY="--seconds 600 --seed 1" goes to linearizable.py.
 .PHONY: interop-history
 interop-history:
 	$(Q)$(MAKE) --no-print-directory V=release tools
 	$(Q)if command -v go > /dev/null; then \
 	  (cd tests/interop/porcupine && $(GO_ENV) go build -o $(CURDIR)/$(INTEROP)/porcupine .) && \
-	  $(PYTHON) tests/interop/linearizable.py $(INTEROP)/porcupine --seconds $(or $(HISTORY_SECONDS),120); \
+	  $(PYTHON) tests/interop/linearizable.py $(INTEROP)/porcupine $(HISTORY); \
 	else echo "porcupine: skipped, no Go compiler"; fi
 
 # The metrics, the alerts and the dashboard with the tools of Prometheus and the types of Grafana. Debian's packages
@@ -99,8 +114,8 @@ interop-metrics:
 # that case uses the one in the wheel of librdkafka's makers.
 # KAFKA_EVENTS=1000000 KAFKA_DOWN_SECONDS=600 is the long form.
 NEWER_LIBRDKAFKA := $(CURDIR)/$(INTEROP)/kafka/newer/confluent_kafka.libs
-.PHONY: interop-kafka
-interop-kafka:
+.PHONY: interop-kafka-tools interop-kafka
+interop-kafka-tools:
 	$(Q)$(MAKE) --no-print-directory V=release trouped troupe typescript
 	$(Q)[ -x $(INTEROP)/venv/bin/python ] || python3 -m venv $(INTEROP)/venv
 	$(Q)[ -f $(NEWER_LIBRDKAFKA)/librdkafka.so.1 ] || { \
@@ -108,6 +123,7 @@ interop-kafka:
 	    --python-version "$$($(PYTHON) -c 'import platform; print(platform.python_version())')" \
 	    --target $(INTEROP)/kafka/newer confluent-kafka==2.16.2 && \
 	  cd $(NEWER_LIBRDKAFKA) && ln -s librdkafka-*.so.1 librdkafka.so.1; }
+interop-kafka: interop-kafka-tools
 	$(Q)NEWER_LIBRDKAFKA=$(NEWER_LIBRDKAFKA) $(PYTHON) tests/interop/kafka_outlets.py
 	$(Q)$(PYTHON) tests/interop/kafka_faults.py
 	$(Q)export NEWER_LIBRDKAFKA=$(NEWER_LIBRDKAFKA) PYTHONPATH=$(INTEROP)/kafka/newer:sdk/python; \

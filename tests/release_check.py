@@ -1,139 +1,163 @@
 #!/usr/bin/env python3
-"""Runs the checks that CI leaves out, and prints one table: `make release-check`.
+"""Runs the checks that CI leaves out, part by part, and prints one table: `make release-check`.
 
-A result belongs to one commit, so a second run on that commit repeats only what has not passed. Results
-and logs are in build/release-check/. With uncommitted changes, no result is used again.
+A part that has passed is not run again while its commands and its files are unchanged (release_parts.py). The
+results are in tests/release_results.json, which is committed. The logs are in build/release-check/.
 """
-from __future__ import annotations
-
 import argparse
+import hashlib
 import json
 import os
+import random
 import re
-import shlex
 import subprocess
 import sys
 import time
-from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
 from pathlib import Path
 from typing import TypedDict
 
+from release_parts import PARTS, Part
 from runner import processes
 
-# The python3 on the PATH may be a version manager's, which lacks Debian's modules.
-PYTHON = shlex.quote(sys.executable)
-OLD = "build/release-check/0.14.0"
-# Each commit gets seeds of its own. Those from 2^40 on have all kinds of faults.
-SEEDS = '-k -j "$(nproc)" -s $((0x1$(git rev-parse HEAD | cut -c1-10)))'
-CLUSTERSIM = 'make -j"$(nproc)" campaign-build && build/campaign/tests/clustersim/clustersim'
-# `make chaos` takes hours. In parts, an interruption loses less.
-CHAOS = {"node": "test_history.py test_rig.py kill.py powercut.py upgrade.py", "disk": "damage.py",
-         "members": "calc_cluster.py transfers.py recovery.py grow.py", "pauses": "failover.py zones.py",
-         "sweeps": "sweeps.py", "cluster": "cluster.py", "backups": "backups.py", "workers": "workers.py",
-         "together": "together.py", "day": "clustersim"}
-# The short ones come first, so that a fault shows early.
-CHECKS = {
-    "lint": 'make -j"$(nproc)" lint',
-    "conformance": "make conformance",
-    "conformance-java": "make conformance-java",
-    "runbook": f"make tools && RUNBOOK_ALL=1 {PYTHON} tests/integration/runbook.py",
-    "damage": f"make tools && {PYTHON} tests/integration/damage_table.py --all",
-    "memory": f"make tools && ROOM_SECONDS=60 ROOM_ENTITIES=1000000 {PYTHON} tests/integration/room.py",
-    "upgrade": f'mkdir -p {OLD} && git archive 199b906e | tar -x -C {OLD} && make -j"$(nproc)" -C {OLD} && '
-               f"make tools && {PYTHON} tests/interop/rolling_upgrade.py {OLD}/build/release/cmd/trouped/trouped",
-    "downloads": 'make -j"$(nproc)" test-dist',
-    "packages": 'make -j"$(nproc)" test-packages',
-    "first-run": f"sh packaging/deps.sh packages && {PYTHON} tests/packages/first_run.py",
-    **{f"interop-{name}": f"make interop-{name}"
-       for name in ("metrics", "kafka", "history", "bucket", "oidc", "helm", "webhooks", "jvm", "sdks")},
-    "openapi-clients": "make interop-clients",
-    "fuzz": "make fuzz",
-    "spin": "make spin",
-    "everything": "make chaos-everything CHAOS_ROUNDS='--seconds 600'",
-    "everything-java": "make chaos-everything-java CHAOS_ROUNDS='--seconds 300'",
-    "workers-java": "make chaos-workers-java",
-    "mutants": "make mutants",
-    "sim-groups": f"make tools && build/release/tests/sim/sim -n 100000 {SEEDS}",
-    "sim-nights": f"{CLUSTERSIM} nights -n 100 {SEEDS}",
-    **{f"sim-{world or 'clusters'}": f"{CLUSTERSIM} {world} -n 20000 {SEEDS}"
-       for world in ("", "sweeps", "disasters", "together", "runs")},
-    "effects": f"make tools typescript && EFFECTS_LONG=1 {PYTHON} tests/integration/effects.py",
-    **{f"chaos-{name}": f"make tools typescript && {PYTHON} tests/chaos/all.py {programs}"
-       for name, programs in CHAOS.items()}}
+RESULTS = "tests/release_results.json"
+# No key covers these files: a part's commands and paths are in its own key, and must not change those of the others.
+NOT_IN_KEYS = f":!{RESULTS}", ":!tests/release_parts.py"
+PART_MINUTES = 15
 SKIPPED = re.compile(r"^\S.*: skipped\b.*|^.*\bskipped=[1-9].*|^.*\bSKIPPED\b.*", re.M)
 
 
 class Result(TypedDict):
-    commit: str
-    command: str
+    key: str
     outcome: str
-    seconds: int
-    said: str
+    minutes: float
+    build_minutes: float
+    seed: int
+    problems: list[str]
 
 
-def run(command: str, commit: str, log: Path) -> Result:
-    began = time.monotonic()
-    with log.open("w") as file:
-        code = processes.supervise(["sh", "-c", command], file, None, {"MAKEFLAGS": ""})
-    text = re.sub(r"\x1b\[[0-9;]*m", "", log.read_text(errors="replace"))  # Maven writes colours.
-    skipped = SKIPPED.search(text)
-    lines = [line for line in text.splitlines() if line.strip() and not line.startswith("make")]
-    return {"commit": commit, "command": command, "seconds": round(time.monotonic() - began),
-            "outcome": "FAILED" if code != 0 else "incomplete" if skipped else "passed",
-            "said": skipped[0] if skipped and code == 0 else "".join(lines[-1:])}
+@dataclass
+class Runner:
+    root: Path
+    parts: dict[str, Part]
+    seed: int
+    hang_seconds: float = 2 * PART_MINUTES * 60  # A build, and a part's checks, are ended after this time.
 
+    def git(self, *words: str) -> bytes:
+        return subprocess.check_output(["git", *words], cwd=self.root)
 
-def current_commit() -> str:
-    """Returns "" if there are uncommitted changes."""
-    is_changed = subprocess.check_output(["git", "status", "--porcelain"])
-    return "" if is_changed else subprocess.check_output(["git", "rev-parse", "HEAD"], text=True).strip()
+    def key(self, part: Part) -> str:
+        """Hashes the part's commands, and its files as they are in the work tree."""
+        paths = "--", *part.paths, *NOT_IN_KEYS
+        digest = hashlib.sha256(repr(part).encode())
+        for name in sorted(set(self.git("ls-files", "-z", "-co", "--exclude-standard", *paths).split(b"\0"))):
+            path = self.root / os.fsdecode(name)
+            if path.is_symlink() or path.is_file():
+                content = os.fsencode(path.readlink()) if path.is_symlink() else path.read_bytes()
+                digest.update(b"%b\0%d %d\0%b" % (name, path.lstat().st_mode & 0o100, len(content), content))
+        if part.clones:  # The result for a commit without the latest changes must not count once they are committed.
+            digest.update(self.git("status", "--porcelain", *paths))
+        return digest.hexdigest()[:16]
 
+    def run_command(self, name: str, command: str, deadline: float) -> tuple[str, str]:
+        """Returns the outcome, and a line that describes it."""
+        began = time.monotonic()
+        log = self.root / f"build/release-check/{name}.log"
+        log.parent.mkdir(parents=True, exist_ok=True)
+        with log.open("w") as file:
+            print("$", command, file=file, flush=True)
+            code = processes.supervise(["sh", "-c", command], file, max(deadline - began, 0), {"MAKEFLAGS": ""})
+        text = re.sub(r"\x1b\[[0-9;]*m", "", log.read_text(errors="replace"))  # Maven writes colours.
+        skipped = SKIPPED.search(text)
+        outcome = "HUNG" if code is None else "FAILED" if code != 0 else "incomplete" if skipped else "passed"
+        lines = [line for line in text.splitlines()[1:] if line.strip() and not line.startswith("make")]
+        said = (skipped[0] if skipped and code == 0 else "".join(lines[-1:]))[:100]
+        print(f"  {name:20} {outcome:10} {time.monotonic() - began:4.0f} s  {said}", flush=True)
+        return outcome, said
 
-def check(checks: dict[str, str], wanted: list[str], folder: Path, read_commit: Callable[[], str]) -> bool:
-    """Runs the wanted checks that have not passed, and prints the table of all."""
-    commit = read_commit()
-    folder.mkdir(parents=True, exist_ok=True)
-    saved = folder / "results.json"
-    earlier: dict[str, Result] = json.loads(saved.read_text()) if saved.exists() else {}
-    results = {name: one for name, one in earlier.items()
-               if commit and (one["commit"], one["command"]) == (commit, checks.get(name))}
+    def run_part(self, name: str, only: str | None = None) -> Result:
+        """Runs the part's build, and then all its checks or only the named one."""
+        part = self.parts[name]
+        print(f"{name}: seed {self.seed}, logs in build/release-check/", flush=True)
+        key, began = self.key(part), time.monotonic()
+        ends = {"build": self.run_command(f"{name}-build", part.build, began + self.hang_seconds)}
+        built = time.monotonic()
+        # Checks with equal seeds would make the same choices.
+        commands = {check: command.replace("$SEED", str(self.seed + number))
+                    for number, (check, command) in enumerate(part.checks.items()) if only in (None, check)}
+        if ends["build"][0] == "passed":
+            with ThreadPoolExecutor(part.jobs) as pool:
+                ends.update(zip(commands, pool.map(
+                    lambda check: self.run_command(check, commands[check], built + self.hang_seconds), commands)))
+        if self.key(part) != key:
+            ends["sources"] = "FAILED", "they have changed during the run"
+        outcomes = {outcome for outcome, _ in ends.values()}
+        return {"key": key, "seed": self.seed,
+                "outcome": next(one for one in ("FAILED", "HUNG", "incomplete", "passed") if one in outcomes),
+                "minutes": round((time.monotonic() - built) / 60, 1), "build_minutes": round((built - began) / 60, 1),
+                "problems": [check for check, (outcome, _) in ends.items() if outcome != "passed"]}
 
-    def has_passed(name: str) -> bool:
-        return name in results and results[name]["outcome"] == "passed"
+    def saved(self) -> dict[str, Result]:
+        saved: dict[str, Result] = json.loads((self.root / RESULTS).read_text())
+        return {name: result for name, result in saved.items() if name in self.parts}
 
-    for name in [name for name in wanted if not has_passed(name)]:
-        print(f"{name}: {checks[name]} > {folder / name}.log", flush=True)
-        result = run(checks[name], commit, folder / f"{name}.log")
-        if read_commit() != commit:
-            print(f"the sources have changed during the check {name}; start again")
-            return False
-        results[name] = result
-        (folder / "new.json").write_text(json.dumps(results, indent=1))
-        (folder / "new.json").replace(saved)
-    print(f"\n| check of {commit[:8] or 'uncommitted changes'} | outcome | minutes | last line |\n|---|---|---|---|")
-    for name in checks:
-        one = results.get(name)
-        print(f"| {name} | not run | | |" if one is None else
-              f"| {name} | {one['outcome']} | {one['seconds'] / 60:.1f} | {one['said'][:100].replace('|', '/')} |")
-    passed = sum(map(has_passed, checks))
-    print(f"\n{passed} passed, {len(results) - passed} failed, {len(checks) - len(results)} not run")
-    return all(map(has_passed, wanted))
+    def outcome(self, name: str) -> str:
+        result = self.saved().get(name)
+        return "not run" if not result else result["outcome"] if result["key"] == self.key(self.parts[name]) \
+            else "outdated"
+
+    def run(self, names: list[str], again: bool = False) -> bool:
+        """Runs those of the named parts that have not passed, and prints the table of all."""
+        for name in names:
+            if again or self.outcome(name) != "passed":
+                result = self.run_part(name)
+                rows = (f" {json.dumps(part)}: {json.dumps(one)}"
+                        for part, one in sorted({**self.saved(), name: result}.items()))
+                new = self.root / "build/release-check/results.json"
+                new.write_text("{\n" + ",\n".join(rows) + "\n}\n")
+                new.replace(self.root / RESULTS)
+        results, outcomes = self.saved(), {name: self.outcome(name) for name in self.parts}
+        print("\n| part | outcome | minutes | and to build | seed | look at |\n|---|---|---|---|---|---|")
+        for name, outcome in outcomes.items():
+            if one := results.get(name):
+                over = f" (over {PART_MINUTES})" if one["minutes"] > PART_MINUTES else ""
+                print(f"| {name} | {outcome} | {one['minutes']}{over} | {one['build_minutes']} | {one['seed']} | "
+                      f"{', '.join(one['problems'])} |")
+            else:
+                print(f"| {name} | {outcome} | | | | |")
+        passed = sum(outcome == "passed" for outcome in outcomes.values())
+        to_run = sum(outcome in ("not run", "outdated") for outcome in outcomes.values())
+        print(f"\n{sum(one['minutes'] for one in results.values()):.0f} minutes in all")
+        print(f"{passed} passed, {len(outcomes) - passed - to_run} failed, {to_run} to run")
+        return all(outcomes[name] == "passed" for name in names)
 
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("names", nargs="*", metavar="CHECK", help="run only these")
-    parser.add_argument("--list", action="store_true", help="print each check's command")
+    parser.add_argument("names", nargs="*", metavar="PART", help="run only these")
+    parser.add_argument("--list", action="store_true", help="print each part's commands, and the table")
+    parser.add_argument("--again", action="store_true", help="also run the parts that have passed")
+    parser.add_argument("--check", help="run this one check of a part, and record nothing")
+    parser.add_argument("--seed", type=int, default=random.randrange(1, 10**8), help="(default: a new one)")
     args = parser.parse_args()
-    if unknown := [name for name in args.names if name not in CHECKS]:
-        parser.error(f"no check is named {unknown[0]}; the checks are: {', '.join(CHECKS)}")
+    if unknown := [name for name in args.names if name not in PARTS]:
+        parser.error(f"no part is named {unknown[0]}; the parts are: {', '.join(PARTS)}")
+    runner = Runner(Path(processes.ROOT), PARTS, args.seed)
     if args.list:
-        print("\n".join(f"{name:17} {command}" for name, command in CHECKS.items()))
+        for name, part in PARTS.items():
+            print(f"{name}: {part.build}", *(f"  {check:20} {line}" for check, line in part.checks.items()), sep="\n")
+        runner.run([])
         return 0
-    os.chdir(processes.ROOT)
-    os.environ.update(TROUPE_CONTEXT="none", PYTHONDONTWRITEBYTECODE="1")
+    os.environ.update(TROUPE_CONTEXT="none", PYTHONDONTWRITEBYTECODE="1",
+                      PATH=os.path.dirname(sys.executable) + os.pathsep + os.environ["PATH"])
     processes.exit_on_signals()
-    return 0 if check(CHECKS, args.names or list(CHECKS), Path("build/release-check"), current_commit) else 1
+    if args.check:
+        owners = [name for name, part in PARTS.items() if args.check in part.checks]
+        if not owners:
+            parser.error(f"no check is named {args.check}; --list prints them")
+        return int(runner.run_part(owners[0], args.check)["outcome"] != "passed")
+    return int(not runner.run(args.names or list(PARTS), args.again))
 
 
 if __name__ == "__main__":

@@ -8,6 +8,7 @@
 
 Maven fetches the jars of kafka/pom.xml into build/interop/kafka at the first start.
 """
+import fcntl
 import filecmp
 import functools
 import json
@@ -46,10 +47,12 @@ def install(version: str) -> None:
             ("Client.java", "classes", ["javac", "-proc:none", "-cp", classpath(version), "-d",
                                         f"{folder}/classes", f"{SOURCE}/Client.java"])]:
         done = folder / (source + ".done")
-        if not done.exists() or not filecmp.cmp(SOURCE / source, done):
-            shutil.rmtree(folder / product, ignore_errors=True)
-            subprocess.run(command, check=True, timeout=900)
-            shutil.copy(SOURCE / source, done)
+        with open(folder / "lock", "w") as lock:
+            fcntl.flock(lock, fcntl.LOCK_EX)  # Several tests may start at once.
+            if not done.exists() or not filecmp.cmp(SOURCE / source, done):
+                shutil.rmtree(folder / product, ignore_errors=True)
+                subprocess.run(command, check=True, timeout=900)
+                shutil.copy(SOURCE / source, done)
 
 
 def java(main: str, *arguments: str, heap: str = "512m", quick: bool = True, version: str = "") -> list[str]:

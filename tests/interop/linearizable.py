@@ -115,8 +115,9 @@ class Faults(Case):
             callers = [pool.submit(call_until, stop, self.url, number, seed) for number in range(CLIENTS)]
             try:
                 end = time.monotonic() + seconds
-                while time.monotonic() < end:
-                    fault, node = self.dice.choice(faults), self.dice.choice(self.nodes)
+                untried = self.dice.sample(faults, len(faults))
+                while untried or time.monotonic() < end:
+                    fault, node = untried.pop() if untried else self.dice.choice(faults), self.dice.choice(self.nodes)
                     if fault != self.damage_store or counts[node.name] < 5:  # A node is refilled ten times a day.
                         print(time.strftime("%T"), fault.__name__, node.name, flush=True)
                         fault(node)

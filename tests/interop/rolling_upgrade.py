@@ -1,18 +1,17 @@
 #!/usr/bin/env python3
 """Upgrades three nodes of an old release one by one, under load, with a saga in a Python worker and one in a C module.
 
-    rolling_upgrade.py OLD_TROUPED [--coordinator first|last] [--package old|new] [--pause SECONDS] [--rate N]
+    rolling_upgrade.py OLD_TREE [--coordinator first|last] [--package old|new] [--pause SECONDS] [--rate N]
 
 Each event makes each saga send a command to an entity of its own, which guards against nothing. The script counts the
 lost and the doubled commands, and prints how long they came after their events. It runs no `troupe cluster upgrade`.
-The old package is that of 0.14.0. TROUPED and TROUPE name the new programs, else build/release.
+OLD_TREE is a built checkout of the old release. TROUPED and TROUPE name the new programs, else build/release.
 """
 import argparse
 import collections
 import os
 import subprocess
 import sys
-import tarfile
 import threading
 import time
 import unittest
@@ -54,11 +53,9 @@ class RollingUpgrade(cluster.ClusterTest):
                 self.sent.update({to: answer.code for to, answer in zip(targets, answers)})
 
     def start_worker(self) -> None:
-        with tarfile.open(ROOT + "/tests/compat/199b906e/packages.tar.gz") as archive:
-            archive.extractall(self.directory)
         with open(self.directory + "/worker.py", "w") as file:
             file.write(WORKER)
-        package = self.directory + "/python" if options.package == "old" else ROOT + "/sdk/python"
+        package = (options.old if options.package == "old" else ROOT) + "/sdk/python"
         worker = subprocess.Popen([sys.executable, file.name, self.directory + "/delivered"], stderr=subprocess.DEVNULL,
                                   env=dict(os.environ, PYTHONPATH=package, TROUPE_URL=self.url))
         self.addCleanup(worker.wait)
@@ -86,7 +83,7 @@ class RollingUpgrade(cluster.ClusterTest):
         return len(sagas) == 2 * len(self.nodes) and all(one["lagMs"] == one["inFlight"] == 0 for one in sagas)
 
     def test(self) -> None:
-        new, os.environ["TROUPED"] = trouped(), options.old
+        new, os.environ["TROUPED"] = trouped(), options.old + "/build/release/cmd/trouped/trouped"
         self.start(3, "--examples", "no", "--module", module(ROUGH))
         os.environ["TROUPED"] = new
         self.client = self.enterContext(RetryingClient(self.url, deadline_s=120))
@@ -108,8 +105,9 @@ class RollingUpgrade(cluster.ClusterTest):
             node.terminate()
             node.start()
         upgraded = time.monotonic()
-        until(self, lambda: "runs" not in self.client.status()["features"]["off"])
-        print(f"the upgrade took {upgraded - begun:.1f} s; `runs` was on {time.monotonic() - upgraded:.1f} s later")
+        until(self, lambda: not self.client.status()["features"]["off"])
+        print(f"the upgrade took {upgraded - begun:.1f} s; "
+              f"all features were on {time.monotonic() - upgraded:.1f} s later")
         self.wait_for_more_events()
         self.stop.set()
         loader.join()
@@ -140,7 +138,7 @@ class RollingUpgrade(cluster.ClusterTest):
 
 if __name__ == "__main__":
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
-    parser.add_argument("old")
+    parser.add_argument("old", type=os.path.abspath)
     parser.add_argument("--coordinator", choices=("first", "last"), default="first")
     parser.add_argument("--package", choices=("old", "new"), default="old")
     parser.add_argument("--pause", type=float, default=5, help="seconds of load before each node, and after the last")
