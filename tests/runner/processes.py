@@ -4,7 +4,6 @@ import contextlib
 import itertools
 import os
 import re
-import select
 import signal
 import subprocess
 import threading
@@ -121,13 +120,13 @@ def exit_on_signals():
 
 def _wait(child: subprocess.Popen, seconds: float | None) -> tuple[int | None, float]:
     """Returns the exit code, or None after a timeout, and the CPU seconds of the child and the children it reaped."""
-    descriptor = os.pidfd_open(child.pid)
-    try:
-        if not select.select([descriptor], [], [], seconds)[0]:
+    began = time.monotonic()
+    # This polls, because some builds of Python have no os.pidfd_open.
+    while not (ended := os.wait4(child.pid, os.WNOHANG))[0]:
+        if seconds is not None and time.monotonic() - began >= seconds:
             return None, 0
-    finally:
-        os.close(descriptor)
-    _, status, used = os.wait4(child.pid, 0)
+        time.sleep(0.01)
+    _, status, used = ended
     child.returncode = os.waitstatus_to_exitcode(status)
     return child.returncode, used.ru_utime + used.ru_stime
 
