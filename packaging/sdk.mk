@@ -19,6 +19,6 @@ sdk-typescript:
 # sdk/python/tests/mistakes.py makes mypy fail if it overlooks a mistake in a user's code.
 lint-python:
 	$(Q)flake8
-	$(Q)mypy --strict --python-version 3.9 --cache-dir build/mypy --no-error-summary \
+	$(Q)mypy --strict --cache-dir build/mypy --no-error-summary \
 	  sdk/python/troupe sdk/python/troupe_launcher.py cmd/troupe/dev/templates/python sdk/python/examples sdk/python/tests/mistakes.py sdk/python/tests/alarm.py docs/shop/python docs/recipes/python docs/together/example.py
 	$(Q)MYPYPATH=sdk/python mypy --strict --cache-dir build/mypy --no-error-summary docs/code/python packaging/site --follow-imports silent

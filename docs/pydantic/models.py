@@ -1,5 +1,4 @@
 """The examples of docs/python.md, which sdk/python/tests/test_pydantic.py runs."""
-
 # docs: union
 from dataclasses import dataclass
 from typing import Literal

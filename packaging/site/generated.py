@@ -52,7 +52,8 @@ def definitions(name: str, value: object) -> Iterator[str]:
     for place, wanted in places:
         lines, nodes = parsed(place)
         for node in nodes:
-            targets = [node.target] if isinstance(node, ast.AnnAssign) else getattr(node, "targets", [])
+            targets = ([node.target] if isinstance(node, ast.AnnAssign) else
+                       [node.name] if isinstance(node, ast.TypeAlias) else getattr(node, "targets", []))
             if wanted in (getattr(node, "name", ""), *map(ast.unparse, targets)):
                 yield "\n".join(outline(lines, node))
 
@@ -87,7 +88,7 @@ def typescript() -> Iterator[str]:
 
 def openapi() -> dict[str, Any]:
     sys.path.insert(0, str(ROOT / "tests/integration"))
-    from node import Node  # type: ignore[import]
+    from node import Node  # type: ignore[import-not-found]
     with Node(args=["--examples", "no", "--shards", "1"]) as node:
         with urllib.request.urlopen("http://%s:%d/openapi.json" % node.http) as response:
             return dict(json.load(response))

@@ -12,7 +12,7 @@ import sysconfig
 import tempfile
 import zipfile
 from pathlib import Path
-from typing import Any, Optional
+from typing import Any
 
 BUILD_NODE = Path(__file__).resolve().parent / "../../packaging/dist/build-node.sh"
 
@@ -46,7 +46,7 @@ def add_native(pure_wheel: Path, native: Path, platform: str, directory: Path) -
     return wheel
 
 
-def build_wheel(wheel_directory: str, config_settings: Any = None, metadata_directory: Optional[str] = None) -> str:
+def build_wheel(wheel_directory: str, config_settings: Any = None, metadata_directory: str | None = None) -> str:
     build = __getattr__("build_wheel")
     if not BUILD_NODE.exists() or os.environ.get("TROUPE_BUILD_NODE") == "0" or os.name != "posix":
         return str(build(wheel_directory, config_settings, metadata_directory))

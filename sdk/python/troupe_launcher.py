@@ -5,7 +5,7 @@ This module is outside the package `troupe`, so that a command does not wait for
 import os
 import signal
 import sys
-from typing import NoReturn, Optional
+from typing import NoReturn
 
 NATIVE = os.path.join(os.path.dirname(os.path.abspath(__file__)), "troupe", "_native")
 
@@ -19,7 +19,7 @@ def is_native(path: str) -> bool:
         return False
 
 
-def find(name: str) -> Optional[str]:
+def find(name: str) -> str | None:
     paths = (os.path.join(directory, name) for directory in (os.path.join(NATIVE, "bin"), *os.get_exec_path()))
     return next((path for path in paths if is_native(path)), None)
 

@@ -152,6 +152,22 @@ class Digests(unittest.TestCase):
                 first, second = (digests({BRANCHES: f"        {body}\n{variables.format(n)}\n"}) for n in "12")
                 self.assertIn("Paid", changed(first, second))
 
+    def test_a_lazy_import_counts_like_another_whether_or_not_it_has_run(self) -> None:
+        lazy = {"import pricing\nfrom": "lazy import pricing\nlazy from"}
+        first = digests()
+        self.assertEqual(digests(lazy), first)
+        self.assertEqual(digests({**lazy, "pricing.CACHE[os.getpid()] = 1": ""}), first)
+
+    def test_frozen_dicts_template_strings_and_classes_behind_aliases_count(self) -> None:
+        for body, rest in [
+            ("self.total = RATES['EUR']", "RATES = frozendict(EUR={})"),
+            ("self.total = TEXT.values[0]", "RATE = {}\nTEXT = t'{{RATE}} each'"),
+            ("self.total = self.fees[0].cost()\n    fees: list[AnyFee] = []",
+             "@dataclass\nclass Fee:\n    def cost(self):\n        return {}\ntype AnyFee = Fee | None")]:
+            with self.subTest(body):
+                first, second = (digests({BRANCHES: f"        {body}\n{rest.format(n)}\n"}) for n in "12")
+                self.assertIn("Paid", changed(first, second))
+
     def test_code_without_source_counts_too(self) -> None:
         run = "-c", "exec(open('app.py').read())"
         first = digests({}, *run)

@@ -14,7 +14,8 @@ from unittest import mock
 
 from bed import Bed
 from node import troupe, trouped
-from troupe import Aggregate, Changed, Delete, Stored, Worker, command, event, subscription
+from troupe import Aggregate, AsyncClient, Changed, Delete, Stored, Worker, command, event, subscription
+from troupe._consumer import Consumer, Member
 from troupe.testing import TestNode, deliver
 
 
@@ -172,6 +173,12 @@ class AtANode(Bed):
                                        capture_output=True, timeout=60)
         self.assertIn(code, (done.returncode, None), done.stderr)
         return done.stdout
+
+    async def test_results_are_dropped_quietly_once_the_client_is_closed(self):
+        async with AsyncClient(self.node.url) as client:
+            consumer = Consumer("late", Member(client, "worker", 3, b"", lambda: None))
+        consumer.report(1)
+        await consumer._reporting
 
     async def test_notices_come_between_the_batches_which_have_their_size(self):
         calls = []

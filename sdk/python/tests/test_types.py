@@ -4,7 +4,6 @@ import json
 import random
 import subprocess
 import sys
-import typing
 import unittest
 from dataclasses import dataclass, field
 from datetime import time, timedelta, timezone
@@ -145,13 +144,16 @@ class Ordinary(unittest.TestCase):
         colour = enum.Enum("Colour", {"RED": "red"}, type=str)
         self.assertRaisesRegex(Invalid, "found Colour.RED; pass its .value", codec(str).write, colour.RED)
 
-    @unittest.skipUnless(hasattr(typing, "TypeAliasType"), "the type statement needs Python 3.12")
     def test_the_type_statement(self) -> None:
-        names = {"Sepa": Sepa, "Card": Card}
-        exec("type Method = Sepa | Card\ntype Tree = list[Tree] | None\ntype Pair[T] = tuple[T, T]", names)
-        self.assertEqual(codec(list[names["Method"]]).read([{"kind": "sepa", "iban": "x"}]), [Sepa("x")])
-        self.assertRaisesRegex(TypeError, "cannot contain itself", codec, names["Tree"])
-        self.assertRaisesRegex(TypeError, "cannot have type parameters", codec, names["Pair"][int])
+        type Method = Sepa | Card
+        type Tree = list[Tree] | None
+        type Flipped[A, B] = tuple[B, A]
+        type Many[*Ts] = tuple[*Ts]
+        self.assertEqual(codec(list[Method]).read([{"kind": "sepa", "iban": "x"}]), [Sepa("x")])
+        self.assertRaisesRegex(TypeError, "cannot contain itself", codec, Tree)
+        self.assertEqual(codec(Flipped[int, str]).layout, codec(tuple[str, int]).layout)
+        self.assertRaisesRegex(TypeError, "expected plain type parameters", codec, Many[int])
+        self.assertRaisesRegex(TypeError, "cannot be generic", codec, Flipped)
 
     def test_pydantic_is_not_imported(self) -> None:
         code = "import sys, test_types as t; t.model_of(t.Wallet).describe(); sys.exit('pydantic' in sys.modules)"

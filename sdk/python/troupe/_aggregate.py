@@ -8,7 +8,7 @@ from datetime import datetime, timedelta, timezone
 from inspect import Signature
 from random import Random
 from types import MappingProxyType
-from typing import TYPE_CHECKING, Any, ClassVar, Generic, Protocol, TypeVar, Union, overload
+from typing import TYPE_CHECKING, Any, ClassVar, Concatenate, Generic, Protocol, TypeVar, overload
 from uuid import UUID
 
 from . import _hints as hints
@@ -21,11 +21,10 @@ from ._model import EventOptions, Handler, model_of
 from ._personal import Mark, Personal, check_versions, marks_of_metadata
 from ._scalars import dumps_typed
 
-T = TypeVar("T")
-A = TypeVar("A", bound="Aggregate")
+# A variance that is inferred from mutable attributes would be invariant.
 R = TypeVar("R", covariant=True)
 E = TypeVar("E", covariant=True)
-Id = Union[str, UUID, int]
+type Id = str | UUID | int
 EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
 _parse_time = wire.parser([0] * 5)
 parse_ask = wire.parser([0, b"", b"", b"", wire.FIXED64, b""])
@@ -191,7 +190,7 @@ class _Message:
         return f"{self.type}.{self.name}{self.payload.decode()}"
 
 
-class Command(_Message, Generic[R]):
+class Command[T](_Message):
     """A command that is ready to be sent. Call a `@command` method on its class to get one: `Order.pay(500)`."""
 
     @staticmethod
@@ -200,7 +199,7 @@ class Command(_Message, Generic[R]):
         return Command(type, name, dumps_typed(dict(fields or {})).encode())
 
 
-class Query(_Message, Generic[R]):
+class Query[T](_Message):
     """A query that is ready to be sent. Call a `@query` method on its class to get one: `Account.balance()`."""
 
     @staticmethod
@@ -259,36 +258,35 @@ class _Marked:
 
 
 if TYPE_CHECKING:
-    from typing_extensions import Concatenate, ParamSpec  # Type checkers bring this module with them.
-
-    P = ParamSpec("P")
-
-    class Method(Protocol[P, R, E]):
+    class Method[**P, Message, Result](Protocol):
         @overload
-        def __get__(self, instance: None, owner: Any) -> Callable[P, R]:
+        def __get__(self, instance: None, owner: Any) -> Callable[P, Message]:
             ...
 
         @overload
-        def __get__(self, instance: Aggregate, owner: Any) -> Callable[P, E]:
+        def __get__(self, instance: Aggregate, owner: Any) -> Callable[P, Result]:
             ...
 
     class CommandDecorator(Protocol):
         @overload
-        def __call__(self, method: Callable[Concatenate[A, P], Reply[T, E]]) -> Method[P, Command[T], Reply[T, E]]:
+        def __call__[A: Aggregate, **P, T, V](
+                self, method: Callable[Concatenate[A, P], Reply[T, V]]) -> Method[P, Command[T], Reply[T, V]]:
             ...
 
         @overload
-        def __call__(self, method: Callable[Concatenate[A, P], T]) -> Method[P, Command[object], T]:
+        def __call__[A: Aggregate, **P, T](
+                self, method: Callable[Concatenate[A, P], T]) -> Method[P, Command[object], T]:
             ...
 
 
 @overload
-def command(method: Callable[Concatenate[A, P], Reply[T, E]]) -> Method[P, Command[T], Reply[T, E]]:
+def command[A: Aggregate, **P, T, V](
+        method: Callable[Concatenate[A, P], Reply[T, V]]) -> Method[P, Command[T], Reply[T, V]]:
     ...
 
 
 @overload
-def command(method: Callable[Concatenate[A, P], T]) -> Method[P, Command[object], T]:
+def command[A: Aggregate, **P, T](method: Callable[Concatenate[A, P], T]) -> Method[P, Command[object], T]:
     ...
 
 
@@ -321,14 +319,14 @@ def command(method: Any = None, *, must_exist: bool = False, must_be_new: bool =
     return _Marked(wire.COMMAND, method, exists, alone)
 
 
-def query(method: Callable[Concatenate[A, P], T]) -> Method[P, Query[T], T]:
+def query[A: Aggregate, **P, T](method: Callable[Concatenate[A, P], T]) -> Method[P, Query[T], T]:
     """Marks a method as a query. The method returns the reply or raises `Refused`, and must not change the state."""
     return _Marked(wire.QUERY, method)
 
 
-def event(name: str = "", *, version: int = 1, tags: Iterable[str] | Callable[[Any], Iterable[str]] = (),
-          upcast: Mapping[int, Callable[[dict[str, Any]], dict[str, Any]]] | None = None,
-          personal: Mapping[int, Mapping[str, Personal]] | None = None) -> Callable[[T], T]:
+def event[T](name: str = "", *, version: int = 1, tags: Iterable[str] | Callable[[Any], Iterable[str]] = (),
+             upcast: Mapping[int, Callable[[dict[str, Any]], dict[str, Any]]] | None = None,
+             personal: Mapping[int, Mapping[str, Personal]] | None = None) -> Callable[[T], T]:
     """Sets the stored name, version, upcasters and tags of an event's data class.
 
     `name` is the name under which the event is stored (default: the class name). `upcast[n]` is a function that

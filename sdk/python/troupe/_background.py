@@ -6,11 +6,9 @@ import os
 import sys
 import threading
 from collections.abc import Callable, Coroutine
-from typing import Any, TypeVar
+from typing import Any
 
 from ._client import AsyncClient
-
-T = TypeVar("T")
 
 
 class Background:
@@ -33,7 +31,7 @@ class Background:
         await asyncio.gather(*asyncio.all_tasks() - {asyncio.current_task()}, return_exceptions=True)
         await self._loop.shutdown_asyncgens()
 
-    def submit(self, call: Coroutine[Any, Any, T]) -> Callable[[], T]:
+    def submit[T](self, call: Coroutine[Any, Any, T]) -> Callable[[], T]:
         """Starts the call, and returns the function that waits for its result."""
         future = asyncio.run_coroutine_threadsafe(call, self._loop)
 
@@ -55,8 +53,8 @@ class Background:
 class _GeventLoop(asyncio.SelectorEventLoop):
     """Looks up host names in native threads.
 
-    The threads of asyncio's executor would be greenlets in the loop's own thread. Python 3.14 and later take such a
-    greenlet for the loop itself, and so do not wake the loop for its result.
+    The threads of asyncio's executor would be greenlets in the loop's own thread. asyncio takes such a greenlet for
+    the loop itself, and so does not wake the loop for its result.
     """
 
     async def getaddrinfo(self, host: Any, port: Any, **options: int) -> Any:
@@ -111,7 +109,7 @@ class _GeventBackground(Background):
         if failures:
             raise failures[0]
 
-    def submit(self, call: Coroutine[Any, Any, T]) -> Callable[[], T]:
+    def submit[T](self, call: Coroutine[Any, Any, T]) -> Callable[[], T]:
         hub, done, tasks = self._gevent.get_hub(), self._event_class(), list[asyncio.Task[T]]()
 
         def begin() -> None:

@@ -5,7 +5,7 @@ import threading
 import weakref
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Mapping
 from datetime import datetime
-from typing import Any, Literal, TypeVar, overload
+from typing import Any, Literal, overload
 
 from . import _slips as slips
 from ._aggregate import Aggregate, Command, Id, Query
@@ -21,9 +21,6 @@ from ._run_loop import RunLoop
 from ._schedules import Schedule
 from ._sessions import SERVING
 from ._together import Part
-
-T = TypeVar("T")
-A = TypeVar("A", bound=Aggregate)
 
 
 class Client:
@@ -69,10 +66,10 @@ class Client:
             self._stop()
             self._background.join()
 
-    def send(self, id: Id, command: Command[T], *, command_id: Id | bytes | None = None,
-             expected: int | None = None, depends_on: Positions = "", settled: bool = False,
-             timeout: float | None = None, traceparent: str | None = None,
-             metadata: Mapping[str, str] | None = None) -> Sent[T]:
+    def send[T](self, id: Id, command: Command[T], *, command_id: Id | bytes | None = None,
+                expected: int | None = None, depends_on: Positions = "", settled: bool = False,
+                timeout: float | None = None, traceparent: str | None = None,
+                metadata: Mapping[str, str] | None = None) -> Sent[T]:
         """Sends a command to the entity `id`, and returns once its events are durable.
 
         Raises `Refused` if the aggregate refuses the command.
@@ -106,8 +103,8 @@ class Client:
                                                          settled=settled, timeout=timeout, traceparent=traceparent,
                                                          metadata=metadata))
 
-    def query(self, id: Id, query: Query[T], *, stale: bool = False, after: Position | str = "",
-              timeout: float | None = None, traceparent: str | None = None) -> T:
+    def query[T](self, id: Id, query: Query[T], *, stale: bool = False, after: Position | str = "",
+                 timeout: float | None = None, traceparent: str | None = None) -> T:
         """Sends a query to the entity `id` and returns the reply, which reflects every command acknowledged so far.
 
         With `stale`, a node may answer from its own replica, which can lag. To read your own write, pass the position
@@ -117,8 +114,8 @@ class Client:
                                                       traceparent=traceparent))
 
     @overload
-    def state(self, type: type[A], id: Id, *, at: int | datetime | None = None, stale: bool = False,
-              after: Position | str = "", timeout: float | None = None) -> A:
+    def state[A: Aggregate](self, type: type[A], id: Id, *, at: int | datetime | None = None, stale: bool = False,
+                            after: Position | str = "", timeout: float | None = None) -> A:
         ...
 
     @overload
@@ -260,7 +257,7 @@ class Client:
                 self._stop: Callable[[], object] = weakref.finalize(self, self._background.stop)
             return self._background
 
-    def _wait(self, call: Callable[[AsyncClient], Awaitable[T]]) -> T:
+    def _wait[T](self, call: Callable[[AsyncClient], Awaitable[T]]) -> T:
         async def run(client: AsyncClient) -> T:
             return await call(client)
 

@@ -7,7 +7,7 @@ import math
 import os
 from collections.abc import AsyncIterator, Iterable, Mapping
 from datetime import datetime, timezone
-from typing import TYPE_CHECKING, Any, Literal, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Literal, overload
 
 from . import _metadata
 from . import _refusals as refusals
@@ -31,8 +31,6 @@ if TYPE_CHECKING:
     from ._process import Process
     from ._run_handle import AsyncRunHandle, Trigger
 
-T = TypeVar("T")
-A = TypeVar("A", bound=Aggregate)
 log = logging.getLogger("troupe")
 _POLL = 20
 _NEWEST = (1 << 63) - 1  # the sequence number at which a backward read begins
@@ -113,7 +111,7 @@ def _expecting(expected: int | None) -> bytes:
     return b"" if expected is None else wire.number(7, expected + 1)
 
 
-def _sent(command: Command[T], answer: wire.Answer, command_id: bytes) -> Sent[T]:
+def _sent[T](command: Command[T], answer: wire.Answer, command_id: bytes) -> Sent[T]:
     return Sent(reply_to(command, answer.payload), answer.seq, answer.events, Position(answer.shard, answer.offset),
                 command_id, bool(answer.repeated))
 
@@ -185,10 +183,10 @@ class AsyncClient:
         """Closes the connections. Calls that are still in flight fail."""
         await self._calls.close()
 
-    async def send(self, id: Id, command: Command[T], *, command_id: Id | bytes | None = None,
-                   expected: int | None = None, depends_on: Positions = "", settled: bool = False,
-                   timeout: float | None = None, traceparent: str | None = None,
-                   metadata: Mapping[str, str] | None = None) -> Sent[T]:
+    async def send[T](self, id: Id, command: Command[T], *, command_id: Id | bytes | None = None,
+                      expected: int | None = None, depends_on: Positions = "", settled: bool = False,
+                      timeout: float | None = None, traceparent: str | None = None,
+                      metadata: Mapping[str, str] | None = None) -> Sent[T]:
         """Sends a command to the entity `id`, and returns once its events are durable.
 
         Raises `Refused` if the aggregate refuses the command.
@@ -229,8 +227,8 @@ class AsyncClient:
                                         entity=_entity(command.type, id))
         return sent_together(transaction, answer, used_id)
 
-    async def query(self, id: Id, query: Query[T], *, stale: bool = False, after: Position | str = "",
-                    timeout: float | None = None, traceparent: str | None = None) -> T:
+    async def query[T](self, id: Id, query: Query[T], *, stale: bool = False, after: Position | str = "",
+                       timeout: float | None = None, traceparent: str | None = None) -> T:
         """Sends a query to the entity `id` and returns the reply, which reflects every command acknowledged so far.
 
         With `stale`, a node may answer from its own replica, which can lag. To read your own write, pass the position
@@ -244,8 +242,8 @@ class AsyncClient:
         return reply
 
     @overload
-    async def state(self, type: type[A], id: Id, *, at: int | datetime | None = None, stale: bool = False,
-                    after: Position | str = "", timeout: float | None = None) -> A:
+    async def state[A: Aggregate](self, type: type[A], id: Id, *, at: int | datetime | None = None, stale: bool = False,
+                                  after: Position | str = "", timeout: float | None = None) -> A:
         ...
 
     @overload
@@ -437,8 +435,8 @@ class AsyncClient:
     async def _schedule(self, verb: str, ask: dict[str, Any], metadata: Mapping[str, str] | None = None) -> Schedule:
         return (await self._ask_timers(wire.COMMAND, verb, ask, metadata))[0][0]
 
-    async def _send(self, id: Id, command: Command[T], command_id: bytes, options: bytes,
-                    timeout: float | None = None) -> Sent[T]:
+    async def _send[T](self, id: Id, command: Command[T], command_id: bytes, options: bytes,
+                       timeout: float | None = None) -> Sent[T]:
         if not isinstance(command, Command):
             raise TypeError(f"expected a command such as Order.pay(500), found {command!r:.80}")
         body = _call(command.type, id, command.name, command.payload) + wire.blob(6, command_id) + options
@@ -510,7 +508,7 @@ async def _within(pages: AsyncIterator[Page], timeout: float) -> AsyncIterator[P
     try:
         while page := await asyncio.wait_for(next_with_events(), timeout):
             yield page
-    except asyncio.TimeoutError:
+    except TimeoutError:
         raise Timeout(f"no event has arrived in {timeout:g} s") from None
 
 

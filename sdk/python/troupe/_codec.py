@@ -24,7 +24,7 @@ from ._scalars import FORMATS, SCALARS, Read, Write, dumps, expected, loads, quo
 _LISTS = {list: list, abc.Sequence: list, tuple: tuple, set: set, frozenset: frozenset}
 _INSTEAD: dict[Any, str] = {
     PurePath: "use Path or PurePosixPath", enum.Flag: "use a set of an Enum",
-    (tuple, list, deque): "use a list, tuple or data class", dict: "use a plain dict, or a data class",
+    (tuple, list, deque): "use a list, tuple or data class", (dict, frozendict): "use a plain dict, or a data class",
     (str, int, float): "use its base type or a NewType, or call troupe.register_type"}
 # Classes that are made from their str(), each with the format that is declared for it.
 _TEXTS = {Path: "", PurePosixPath: "", ipaddress.IPv4Address: "ip", ipaddress.IPv6Address: "ip",
@@ -104,7 +104,7 @@ def members_of(cls: Any) -> list[Member]:
         if not is_model and not field.init:
             raise TypeError(f"{cls.__name__}.{field.name}: a field with init=False cannot be read back")
         optional = any(one is not dataclasses.MISSING for one in (field.default, field.default_factory))
-        hint = hints.of_model_field(cls, field) if is_model else hints.of_field(cls, field.name)
+        hint = field.hint if is_model else hints.of_field(cls, field.name)
         members.append(Member(field.name, hint, optional, _constant_default(field), field.key if is_model else ""))
     return members
 
@@ -257,11 +257,9 @@ def _spelling(value: Any) -> Any:
 def _instead(cls: Any) -> str:
     """What to write in place of a type that has no codec."""
     if dataclasses.is_dataclass(cls) or isinstance(cls, TypeVar):
-        return "a data class cannot be generic: write one for each type"
+        return "a data class, command or query cannot be generic: write one for each type"
     if cls is Final:
         return "write Final[int], or ClassVar for a constant"
-    if type(cls).__name__ == "TypeAliasType":
-        return "an alias cannot have type parameters: write one for each type"
     if hasattr(cls, "__total__") or hasattr(cls, "_fields"):
         return f"a {'TypedDict' if hasattr(cls, '__total__') else 'NamedTuple'} is not supported: use a data class"
     for base, advice in _INSTEAD.items():

@@ -11,7 +11,7 @@ import os
 import re
 from collections.abc import Callable, Coroutine
 from datetime import datetime
-from typing import Any, Literal, NamedTuple, Union
+from typing import Any, Literal, NamedTuple
 
 from . import _wire as wire
 from ._aggregate import epoch_ms
@@ -22,7 +22,7 @@ from ._link import cancel, pause
 from ._results import Stored
 
 log = logging.getLogger("troupe")
-Start = Union[Literal["beginning", "now"], datetime]
+type Start = Literal["beginning", "now"] | datetime
 DONE, FAILED, RETRYING, STALE = range(4)
 DRAIN_SECONDS = 5.0
 _POLL_MS = 1000
@@ -257,7 +257,8 @@ class Consumer:
 
     async def _send_results(self) -> None:
         failures = 0
-        while self._results:
+        # A worker that is cancelled again while it stops closes its client without waiting for this task.
+        while self._results and not self.client._calls.closed:
             batch = self._results[:_RESULTS_MAX]
             try:
                 await self.call("Report", wire.number(1, self.session) + b"".join(batch))

@@ -7,7 +7,7 @@ modules, so `Declaration` and `OMITTED` have to stay compatible.
 import dataclasses
 import functools
 from collections.abc import Callable
-from typing import Any, NoReturn, TypeVar
+from typing import Any, NoReturn
 
 from ._aggregate import Command, Query
 from ._codec import Codec, _dict, _list, _nullable
@@ -15,7 +15,6 @@ from ._errors import Invalid, Unreadable
 from ._model import MODELS, EventOptions, EventType, Model
 from ._scalars import FORMATS, SCALARS, dumps, expected, loads, plain, quote
 
-C = TypeVar("C", bound=type)
 Json = dict[str, Any]
 OMITTED: Any = type("Omitted", (), {"__repr__": lambda self: "OMITTED"})()
 """The default of an optional parameter. It is not sent, so the aggregate applies its own default."""
@@ -126,10 +125,10 @@ class Declaration:
         self._codecs: dict[tuple[str, bool], Codec] = {}
         self._calls: dict[tuple[str, str], Any] = {}
 
-    def shape(self, name: str) -> Callable[[C], C]:
+    def shape[C: type](self, name: str) -> Callable[[C], C]:
         return functools.partial(self._classes.setdefault, name)  # type: ignore[return-value]
 
-    def event(self, name: str) -> Callable[[C], C]:
+    def event[C: type](self, name: str) -> Callable[[C], C]:
         return functools.partial(self._event_classes.setdefault, name)  # type: ignore[return-value]
 
     def default(self, message: str, name: str) -> Any:
@@ -138,7 +137,7 @@ class Declaration:
         make: Any = dataclasses.field
         return make(default_factory=lambda: self._field(field, False).read(loads(field["default_json"].encode())))
 
-    def aggregate(self, cls: C) -> C:
+    def aggregate[C: type](self, cls: C) -> C:
         for kind in ("commands", "queries"):
             for call in self._declaration.get(kind, []):
                 reply = self._named(call["reply"], False) if call.get("reply") in self._messages else None

@@ -10,15 +10,14 @@ import re
 import ssl
 import time
 from collections.abc import Iterable
-from typing import Any, NamedTuple, Union
+from typing import NamedTuple
 
 from . import _wire as wire
 
 AROUND = " \t\r\n\ufeff\u00a0\u200b\"'"
-Authority = Union[str, "os.PathLike[str]", None]
+type Authority = str | os.PathLike[str] | None
 _JWT = re.compile(r"(?a)e[yw][\w-]+\.[\w-]+\.[\w-]{16,}")
 _FILE_MAX = 4 << 20
-_PARTIAL_CHAIN = 0x80000  # ssl.VERIFY_X509_PARTIAL_CHAIN, which has its name from Python 3.10 on
 
 
 class Untrusted(ConnectionError):
@@ -103,7 +102,7 @@ def _context(authorities: str | bytes | None) -> ssl.SSLContext:
         context.load_default_certs()
     else:
         context.load_verify_locations(cadata=authorities)
-        context.verify_flags |= _PARTIAL_CHAIN
+        context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
     return context
 
 
@@ -184,15 +183,7 @@ class Credentials:
 
     def recognise(self, shown: ssl.SSLObject) -> None:
         """Trusts the certificate with the fingerprint, if it is in the chain of a handshake that verified nothing."""
-        inner: Any = getattr(shown, "_sslobj", None)  # The method is public from Python 3.13 on.
-        if hasattr(shown, "get_unverified_chain"):
-            chain = list(shown.get_unverified_chain())
-        elif hasattr(inner, "get_unverified_chain"):
-            chain = [ssl.PEM_cert_to_DER_cert(one.public_bytes()) for one in inner.get_unverified_chain() or ()]
-        else:
-            raise Untrusted("this version of Python cannot verify a CA by its fingerprint; use the PEM file "
-                            "that `troupe cluster authority` prints")
-        for certificate in chain:
+        for certificate in shown.get_unverified_chain():
             if hashlib.sha256(certificate).hexdigest() == self._fingerprint:
                 self.context = _context(certificate)
                 return

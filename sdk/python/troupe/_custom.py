@@ -1,11 +1,8 @@
 """Defines `register_type`, which gives a class of the user's own a form in JSON."""
 from collections.abc import Callable
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from ._scalars import SCALARS
-
-T = TypeVar("T")
-J = TypeVar("J")
 
 
 class Custom(NamedTuple):
@@ -18,7 +15,8 @@ REGISTERED: dict[Any, Custom] = {}
 IN_USE: set[Any] = set()  # classes that have a codec already
 
 
-def register_type(cls: type[T], written_as: type[J], *, encode: Callable[[T], J], decode: Callable[[J], T]) -> None:
+def register_type[T, J](cls: type[T], written_as: type[J], *, encode: Callable[[T], J],
+                        decode: Callable[[J], T]) -> None:
     """Lets fields and parameters have the type `cls`, whose values must be immutable.
 
     `written_as` is any supported type, such as `str`. `encode` converts a value to that type. `decode` converts it

@@ -66,7 +66,7 @@ class Connection:
     def _adopt(self) -> None:
         self.driver.commit()  # What `connect` has set must outlast a rollback.
         if isinstance(self._autocommit, bool):
-            if self.sqlite:  # From Python 3.12. True ends the open transaction, and -1 begins no other.
+            if self.sqlite:  # True ends the open transaction, and -1 begins no other.
                 self.driver.autocommit = True
             self.driver.autocommit = -1 if self.sqlite else False
 

@@ -7,6 +7,7 @@ needlessly, which costs only a replay of events, whereas a missed change would l
 """
 import ast
 import collections
+import contextlib
 import dataclasses
 import dis
 import enum
@@ -23,13 +24,14 @@ import time
 import types
 from collections.abc import Callable, Iterable
 from datetime import datetime
+from string.templatelib import Interpolation, Template
 from types import CodeType, FunctionType, ModuleType
-from typing import Any, get_args, get_origin
+from typing import Any, TypeAliasType, get_args, get_origin
 
 from . import _hints as hints
 from . import _pydantic as pydantic
 from ._custom import REGISTERED
-from ._source import cells_of, codes_in, dump, file_of, tree_of
+from ._source import cells_of, codes_in, dump, file_of, loaded, tree_of
 
 # What is computed with one of these differs from one process to the next.
 VOLATILE = frozenset("time time_ns monotonic perf_counter now utcnow today getpid uuid1 uuid4 random randint urandom "
@@ -117,6 +119,7 @@ class _Walk:
         self._called: set[str] = set()  # attributes that may be commands or queries of an aggregate
         self._seen: dict[int, tuple[int, object]] = {}
         self._expanded: set[tuple[int, str]] = set()  # variables whose inputs are in the text
+        self._aliases: list[TypeAliasType] = []
         self._spaces: list[tuple[dict[str, Any], set[str]]] = []  # members of what was reached, and those written
 
     def run(self) -> str:
@@ -129,8 +132,21 @@ class _Walk:
                     if self._is_reached(name, members[name]):
                         written.add(name)
                         lines.append(f"{number}.{name}={self._variable(name, members)}")
+            if count == len(lines):
+                lines += [self._value(cls) for cls in self._only_in_aliases()]
         self.reach.opaque |= self._every_member
         return "\n".join(lines)
+
+    def _only_in_aliases(self) -> list[type]:
+        """Returns the user's classes that the code reaches only through a `type` statement."""
+        parts: list[Any] = list(self._aliases)
+        for part in parts:
+            inner = [get_origin(part), *get_args(part), getattr(part, "__supertype__", None)]
+            if type(part) is TypeAliasType:
+                with contextlib.suppress(Exception):  # It may name what only type checkers import.
+                    inner.append(part.__value__)
+            parts += [one for one in inner if not any(one is known for known in parts)]
+        return [part for part in parts if isinstance(part, type) and id(part) not in self._seen and self._is_own(part)]
 
     def _is_own_object(self, value: object) -> bool:
         cls = type(value)
@@ -171,7 +187,7 @@ class _Walk:
     def _variable(self, name: str, names: dict[str, Any]) -> str:
         """A variable whose value is a matter of this process counts by the expressions that are assigned to it,
         and by the variables that those read."""
-        value = names[name]
+        value = loaded(names[name])
         if "__name__" in names and not callable(value) and type(value) is not ModuleType:
             homes = [names] + [vars(module) for _, module in sorted(sys.modules.copy().items())
                                if type(module) is ModuleType and vars(module).get(name, names) is value
@@ -191,7 +207,7 @@ class _Walk:
             return ""
         self._expanded.add((id(home), name))
         inputs = [one for one in _inputs(assigned) if one in home and (
-            not isinstance(home[one], (ModuleType, type)) or self._is_own(home[one]))]
+            not isinstance(value := loaded(home[one]), (ModuleType, type)) or self._is_own(value))]
         return "".join(f" {one}={self._variable(one, home)}" for one in inputs)
 
     def _value(self, value: Any) -> str:
@@ -236,10 +252,14 @@ class _Walk:
         text = self._value(cls)
         if issubclass(cls, (set, frozenset)):
             text += self._values(sorted(value, key=lambda one: _Walk((), set())._value(one) + _fields(one)))
-        elif issubclass(cls, (dict, types.MappingProxyType, collections.ChainMap)):
+        elif issubclass(cls, (dict, frozendict, types.MappingProxyType, collections.ChainMap)):
             text += self._values([*value.items(), getattr(value, "default_factory", None)])
-        elif issubclass(cls, (list, tuple, collections.deque, bytearray)):
+        elif issubclass(cls, (list, tuple, collections.deque, bytearray, Template)):
             text += self._values(value)
+        elif cls is Interpolation:
+            text += self._values([value.value, value.expression, value.conversion, value.format_spec])
+        elif cls is TypeAliasType:
+            self._aliases.append(value)
         elif issubclass(cls, (str, int, float, bytes)):
             scalar: Any = next(base for base in (str, int, float, bytes) if issubclass(cls, base))
             text += scalar.__repr__(value)
@@ -350,7 +370,8 @@ class _Walk:
                            [module, *(f"{module}.{one.name}".lstrip(".") for one in node.names)])
         self._attributes.update(getattr(node, "kwd_attrs", ()))  # of a class pattern
         if isinstance(changed, ast.Name) and changed.id in outer:
-            if isinstance(value := {**function.__globals__, **cells_of(function)}.get(changed.id), CONTAINERS):
+            value = loaded({**function.__globals__, **cells_of(function)}.get(changed.id))
+            if isinstance(value, CONTAINERS):
                 self.mutated.add((changed.id, id(value)))
         return ""
 

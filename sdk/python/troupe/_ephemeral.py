@@ -12,14 +12,14 @@ import threading
 from collections.abc import Sequence
 from datetime import datetime, timedelta, timezone
 from pathlib import Path
-from typing import Any, Protocol, Union
+from typing import Any, Protocol
 
 from ._aggregate import Aggregate
 from ._blocking import Client
 from ._errors import Unavailable
 from ._worker import FOLLOWERS, Follower, Worker
 
-Part = Union[type[Aggregate], Follower]
+type Part = type[Aggregate] | Follower
 _START_SECONDS = 60
 _STOP_SECONDS = 7
 _PATIENCE_SECONDS = 3600  # for breakpoints

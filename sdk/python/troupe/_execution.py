@@ -14,7 +14,7 @@ from . import _unawaited as unawaited
 from ._attempts import error_text
 from ._errors import Refused
 from ._feed import label
-from ._operations import (TIMEOUTS, CommandRequest, Failure, PatchRequest, Request, RunCancelled, SleepRequest,
+from ._operations import (CommandRequest, Failure, PatchRequest, Request, RunCancelled, SleepRequest,
                           WaitRequest)
 from ._results import Stored
 from ._run_loop import BranchTask, RunLoop, SerialFuture, only_queues
@@ -118,7 +118,7 @@ def _is_unseen_cancellation(future: asyncio.Future[Any]) -> bool:
 
 
 def _leaves(error: BaseException) -> Iterator[BaseException]:
-    if sys.version_info >= (3, 11) and isinstance(error, BaseExceptionGroup):  # noqa: F821
+    if isinstance(error, BaseExceptionGroup):
         for inner in error.exceptions:
             yield from _leaves(inner)
     else:
@@ -451,7 +451,7 @@ class StrictExecution(Execution):
             self._news.append((op.index, False))
 
     def _is_failure(self, error: BaseException) -> bool:
-        kinds = (Refused, Failure, *(TIMEOUTS if self._loop.has_timed_out else ()))
+        kinds = (Refused, Failure, TimeoutError) if self._loop.has_timed_out else (Refused, Failure)
         return all(isinstance(one, kinds) for one in _leaves(error))
 
     def _activate(self, first: Any, *args: Any) -> None:

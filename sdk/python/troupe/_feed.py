@@ -1,9 +1,8 @@
 """Describes which events a reader subscribes to, and decodes stored events into objects."""
 import functools
-import inspect
 import json
 from collections.abc import Collection, Container, Iterable, Sequence
-from typing import Any, Union, get_args, get_origin
+from typing import Any, get_args, get_origin
 
 from . import _hints as hints
 from . import _metadata
@@ -14,7 +13,7 @@ from ._errors import Unreadable
 from ._model import Model, model_of
 from ._results import Page, Position, Stored
 
-Source = Union[type[Aggregate], str]
+type Source = type[Aggregate] | str
 _parse_stored = wire.parser([b"", b"", 0, 0, 0, b"", 1, b"", 0, b"", wire.MANY, b"", 0, b"", b"", b"", b"", 0, 0, 0])
 
 
@@ -93,8 +92,8 @@ class Interest:
 
     @functools.cached_property
     def _wanted(self) -> set[tuple[str, str]] | None:
-        first = next(iter(inspect.signature(self._function).parameters))
-        if first not in self._function.__annotations__:
+        first = next(iter(hints.signature(self._function).parameters))
+        if first not in hints.written(self._function):
             return None
         wanted, where = set(), self._function.__name__
         whole = hints.of_function(self._function, first)

@@ -23,6 +23,8 @@ _MAKERS = frozenset("list dict set sorted len sum int float str Decimal Counter 
 def is_mutable(value: object) -> bool:
     if isinstance(value, (tuple, frozenset)):
         return any(map(is_mutable, value))
+    if isinstance(value, frozendict):
+        return any(map(is_mutable, value.values()))
     if hasattr(type(value), "__dataclass_fields__") and not isinstance(value, enum.Enum):
         return not getattr(value, "__dataclass_params__").frozen or any(
             is_mutable(getattr(value, name, None)) for name in getattr(value, "__dataclass_fields__"))
@@ -52,6 +54,8 @@ class Watch:
                 if isinstance(part, dict):
                     self._keys.append((part, list(part)))
                     part = part.values()
+            elif isinstance(part, frozendict):
+                part = part.values()
             elif not isinstance(part, (tuple, frozenset)):
                 if not (hasattr(type(part), "__dataclass_fields__") or hasattr(type(part), pydantic.MARK)
                         or part is parts[0] and _is_object(part)):

@@ -1,64 +1,72 @@
-"""Resolves type hints, including hints written as strings, to objects. Supports `X | Y` on Python 3.9 too."""
-import ast
+"""Resolves type hints to objects. A hint may be a string, and may name what is defined later or imported lazily."""
+import annotationlib
 import inspect
 import sys
 import types
 import typing
-from typing import Annotated, Any, Final, Union, get_args, get_origin
+from typing import Annotated, Any, Final, NewType, TypeAliasType, TypeVar, Union, get_args, get_origin
 
 from . import _pydantic as pydantic
+from ._source import cells_of
 
 NONE = type(None)
-
-
-class _Unions(ast.NodeTransformer):
-    def visit_BinOp(self, node: ast.BinOp) -> ast.AST:
-        if not isinstance(node.op, ast.BitOr):
-            return node
-        both = ast.Tuple([self.visit(node.left), self.visit(node.right)], ast.Load())
-        return ast.Subscript(ast.Name("_troupe_union", ast.Load()), both, ast.Load())
+_FORWARDREF = annotationlib.Format.FORWARDREF
 
 
 def resolve(hint: Any, names: dict[str, Any], where: str, extras: bool = False) -> Any:
     """`names` are those that the hint may use. With `extras` Annotated is kept."""
+    holder = type("Holder", (), {"__annotations__": {"hint": hint}})
     try:
-        while isinstance(hint, str):
-            tree = ast.fix_missing_locations(_Unions().visit(ast.parse(hint, mode="eval")))
-            hint = eval(compile(tree, where, "eval"), {"_troupe_union": Union}, names)
-        holder = type("Holder", (), {"__annotations__": {"hint": _referring(hint)}})
         return typing.get_type_hints(holder, {}, names, include_extras=extras)["hint"]
     except NameError as error:
-        raise undefined(where, error) from None
+        raise _undefined(where, error) from None
 
 
-def _referring(hint: Any) -> Any:
-    """Before Python 3.11, the name in `list["Line"]` is only resolved if it is a ForwardRef."""
-    origin, args = get_origin(hint), get_args(hint)
-    if sys.version_info >= (3, 11) or origin in (None, typing.Literal):
-        return hint
-    count = 1 if origin is Annotated else len(args)
-    new = (*(typing.ForwardRef(arg) if isinstance(arg, str) else _referring(arg) for arg in args[:count]),
-           *args[count:])
-    generic: Any = Union if origin is getattr(types, "UnionType", Union) else origin
-    return hint if new == args else generic[new]
-
-
-def undefined(where: str, error: NameError) -> TypeError:
+def _undefined(where: str, error: NameError) -> TypeError:
     return TypeError(f"{where}: {error}; types in hints must be defined at run time, at the top of the module "
                      "or in the class")
 
 
+def _is_type(value: object) -> bool:
+    return isinstance(value, (type, TypeAliasType, NewType, types.ModuleType, types.LazyImportType)) or bool(
+        get_origin(value))
+
+
+def _unshadowed(owner: Any) -> dict[str, Any] | None:
+    """Returns the hints of a class or method if a member of the class hides a type that they name, else None.
+
+    Python looks a name up in the class first, so that it reads `date: date = None` as a field of the type None, and
+    `def set(self, tags: set[str])` as a subscript of the method. The author means the types.
+    """
+    annotate: Any = getattr(owner, "__annotate__", None)
+    if not isinstance(annotate, types.FunctionType) or (members := cells_of(annotate).get("__classdict__")) is None:
+        return None
+    code, fields = annotate.__code__, members.get("__dataclass_fields__", ())
+    hidden = {name for name in code.co_names if (name in members or name in fields) and not _is_type(members.get(name))
+              and _is_type(annotate.__globals__.get(name, annotate.__builtins__.get(name)))}
+    if not hidden:
+        return None
+    cells = list(annotate.__closure__ or ())
+    cells[code.co_freevars.index("__classdict__")] = types.CellType(
+        {name: member for name, member in members.items() if name not in hidden})
+    return annotationlib.call_annotate_function(types.FunctionType(code, annotate.__globals__, closure=tuple(cells)),
+                                                _FORWARDREF, owner=owner)
+
+
 def written(owner: Any) -> dict[str, Any]:
     """The hints of a function, or of a class without its bases. They may name what is not defined yet."""
-    if sys.version_info >= (3, 14):
-        import annotationlib
-        return annotationlib.get_annotations(owner, format=annotationlib.Format.FORWARDREF)
-    return dict(vars(owner).get("__annotations__", {}) if isinstance(owner, type) else owner.__annotations__)
+    return _unshadowed(owner) or annotationlib.get_annotations(owner, format=_FORWARDREF)
+
+
+def signature(function: Any) -> inspect.Signature:
+    """Like inspect.signature, for a function whose hints may name what is not defined yet."""
+    return inspect.signature(function, annotation_format=_FORWARDREF)
 
 
 def _inner(cls: type) -> dict[str, Any]:
     return {name: value for base in reversed(cls.__mro__)
-            for name, value in [(base.__name__, base), *vars(base).items()] if isinstance(value, type)}
+            for name, value in [(base.__name__, base), *vars(base).items()]
+            if isinstance(value, (type, TypeAliasType))}
 
 
 def of_field(cls: Any, name: str, extras: bool = False) -> Any:
@@ -66,16 +74,7 @@ def of_field(cls: Any, name: str, extras: bool = False) -> Any:
     field = cls.__dataclass_fields__[name]
     home = next(base for base in reversed(cls.__mro__) if vars(base).get("__dataclass_fields__", {}).get(name) is field)
     names = {**getattr(sys.modules.get(home.__module__), "__dict__", {}), **_inner(home)}
-    return resolve(field.type, names, f"{cls.__name__}.{name}", extras)
-
-
-def of_model_field(cls: type, field: pydantic.Field) -> Any:
-    """Pydantic has resolved the hint, except for what `_referring` describes."""
-    if _referring(field.hint) is field.hint:
-        return field.hint
-    names = {name: value for base in reversed(cls.__mro__) if field.name in written(base)
-             for name, value in getattr(sys.modules.get(base.__module__), "__dict__", {}).items()}
-    return resolve(field.hint, {**names, **_inner(cls)}, f"{cls.__name__}.{field.name}", extras=True)
+    return resolve((_unshadowed(home) or {}).get(name, field.type), names, f"{cls.__name__}.{name}", extras)
 
 
 def of_function(function: Any, name: str, owner: type = object, extras: bool = False) -> Any:
@@ -86,15 +85,38 @@ def of_function(function: Any, name: str, owner: type = object, extras: bool = F
     return resolve(found[name], {**function.__globals__, **_inner(owner)}, function.__qualname__, extras)
 
 
+def _aliased(alias: TypeAliasType) -> Any:
+    """Returns the right side of a `type` statement."""
+    try:
+        return alias.__value__
+    except NameError as error:
+        raise _undefined(alias.__name__, error) from None
+
+
+def _applied(alias: TypeAliasType, arguments: tuple[Any, ...]) -> Any:
+    """Returns what `Pair[int]` stands for, given `type Pair[T] = tuple[T, T]`."""
+    parameters: tuple[Any, ...] = alias.__type_params__
+    if len(arguments) != len(parameters) or not all(isinstance(one, TypeVar) for one in parameters):
+        raise TypeError(f"{alias.__name__}: expected plain type parameters, and one type for each")
+    value, given = _aliased(alias), dict(zip(parameters, arguments))
+    if isinstance(value, TypeVar):
+        return given.get(value, value)
+    free = getattr(value, "__parameters__", ()) if get_origin(value) else ()
+    return value[tuple(given.get(one, one) for one in free)] if free else value
+
+
 def choices(hint: Any) -> list[Any]:
     """The members of a union, or the hint alone; without aliases, NewType and Final."""
-    if type(hint).__name__ == "TypeAliasType" and not pydantic.is_ours(hint):
-        return choices(hint.__value__)
-    if get_origin(hint) is Final:
+    origin = get_origin(hint)
+    if isinstance(hint, TypeAliasType) and not pydantic.is_ours(hint):
+        return choices(_aliased(hint))
+    if isinstance(origin, TypeAliasType) and not pydantic.is_ours(origin):
+        return choices(_applied(origin, get_args(hint)))
+    if origin is Final:
         return choices(get_args(hint)[0])
-    if hasattr(hint, "__supertype__"):
+    if isinstance(hint, NewType):
         return choices(hint.__supertype__)
-    if get_origin(hint) in (Union, getattr(types, "UnionType", Union)):
+    if origin is Union:
         return [one for member in get_args(hint) for one in choices(member)]
     return [NONE if hint is None else hint]
 

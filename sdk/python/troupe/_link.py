@@ -6,13 +6,13 @@ import re
 import ssl
 import struct
 from collections.abc import Callable, Generator, Sequence
-from typing import Any, Union, cast
+from typing import Any, cast
 
 from . import _wire as wire
 from ._credentials import AROUND, Address, Credentials, Untrusted
 
-Talk = Generator[Union[bytes, float], bytes, bytes]
-Nodes = Union[str, Sequence[str], None]
+type Talk = Generator[bytes | float, bytes, bytes]
+type Nodes = str | Sequence[str] | None
 _MESSAGE_MAX = 64 << 20
 _TICK = .25
 _PING = wire.batch([wire.number(8, wire.PING)])

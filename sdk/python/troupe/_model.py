@@ -174,6 +174,8 @@ def _event_classes(hint: Any, where: str) -> Iterator[Any]:
     from ._effects import Effect
     from ._timers import Timer
     for one in hints.choices(hint):
+        if hints.is_record(get_origin(one)):
+            raise TypeError(f"{where}: {one} is generic, which an event cannot be: write a class for each type")
         if get_origin(one):
             for inner in get_args(one):
                 yield from _event_classes(inner, where)
@@ -207,7 +209,7 @@ class Model:
                 self.by_function[member.function].alone = member.alone
         if inspect.iscoroutinefunction(cls.evolve):
             raise TypeError(f"{cls.__name__}.evolve cannot be async")
-        for name in list(inspect.signature(cls.evolve).parameters)[1:]:
+        for name in list(hints.signature(cls.evolve).parameters)[1:]:
             if name in hints.written(cls.evolve):
                 self._add_events(hints.of_function(cls.evolve, name, cls), f"{cls.__name__}.evolve")
         self.classes: list[type] = [*self.state_classes, *self.state_models, *self._declared.classes()]
@@ -276,7 +278,7 @@ class Model:
             raise TypeError(f"{where}: another method also has the command or query name {name}")
         if inspect.iscoroutinefunction(function) or inspect.isasyncgenfunction(function):
             raise TypeError(f"{where} cannot be async: it decides from the state and its arguments alone")
-        parameters = list(inspect.signature(function).parameters.values())[1:]
+        parameters = list(hints.signature(function).parameters.values())[1:]
         if any(one.kind not in (one.POSITIONAL_OR_KEYWORD, one.KEYWORD_ONLY) for one in parameters):
             raise TypeError(f"{where}: every parameter must be one that can be passed by name")
         arguments, decode, keys = self._arguments(name, where, [
@@ -401,8 +403,5 @@ def model_of(cls: type) -> Model:
         raise TypeError(f"expected a subclass of Aggregate, found {cls!r:.200}"
                         + "; leave out the parentheses" * hasattr(cls, "_troupe_name"))
     if cls not in MODELS:
-        try:
-            MODELS.setdefault(cls, Model(cls))
-        except NameError as error:  # From Python 3.14 on inspect.signature evaluates hints.
-            raise hints.undefined(cls.__name__, error) from None
+        MODELS.setdefault(cls, Model(cls))
     return MODELS[cls]

@@ -1,11 +1,10 @@
 """What a run can ask of the node: commands, sleeps, waits and patches. Steps are in _steps.py."""
-import asyncio
 import functools
 import math
 import re
 from collections.abc import Sequence
 from datetime import datetime, timedelta
-from typing import Any, Union
+from typing import Any
 
 from . import _run_wire as runs
 from . import _wire as wire
@@ -19,7 +18,7 @@ from ._timers import milliseconds, unix_ms
 from ._together import TOGETHER, Transaction
 from ._wire import varint
 
-Duration = Union[float, timedelta]
+type Duration = float | timedelta
 """Seconds, or a timedelta."""
 _PAYLOAD_MAX = 256 << 10
 _ID_CUT = 1024  # A longer id is still invalid when it is cut.
@@ -36,11 +35,7 @@ class RunCancelled(Failure):
     """
 
 
-# Before Python 3.11 these are two classes.
-TIMEOUTS: Any = tuple(dict.fromkeys([TimeoutError, asyncio.TimeoutError]))
-
-
-class WaitTimeout(Failure, *TIMEOUTS):  # type: ignore[misc]
+class WaitTimeout(Failure, TimeoutError):
     """No event arrived before the timeout of `run.wait_for`."""
 
 

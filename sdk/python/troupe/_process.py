@@ -3,7 +3,7 @@ import functools
 import inspect
 import logging
 from collections.abc import Awaitable, Callable
-from typing import Any, Union
+from typing import Any
 
 from . import _hints as hints
 from ._codec import Codec
@@ -20,8 +20,8 @@ from ._step_values import codec_of
 from ._steps import check_count
 
 log = logging.getLogger("troupe")
-Function = Union[Callable[[Stored[Any], Run], Awaitable[object]], Callable[[Stored[Any], Send], Awaitable[object]],
-                 Callable[[Stored[Any], Send, Step], Awaitable[object]]]
+type Function = (Callable[[Stored[Any], Run], Awaitable[object]] | Callable[[Stored[Any], Send], Awaitable[object]]
+                 | Callable[[Stored[Any], Send, Step], Awaitable[object]])
 _RESULT_MAX = 128 << 10
 _WARNED_MAX = 1000
 
@@ -30,7 +30,7 @@ def _is_hinted_run(function: Callable[..., Any], parameter: inspect.Parameter) -
     if parameter.annotation is parameter.empty:
         return False
     try:
-        return hints.of_function(function, parameter.name) is Run
+        return hints.choices(hints.of_function(function, parameter.name)) == [Run]
     except Exception:  # The hint's name may be imported only for type checkers, or inside a function.
         return str(getattr(parameter.annotation, "__forward_arg__", parameter.annotation)) in ("Run", "troupe.Run")
 
@@ -47,7 +47,7 @@ class Process:
         self._keep_ms = 0 if keep is None else duration_ms(f"{name}: keep", keep)
         self._threads = check_count(f"{name}: threads", threads)
         self._warned: set[str] = set()
-        signature = inspect.signature(function)
+        signature = hints.signature(function)
         parameters = list(signature.parameters.values())
         takes_run = len(parameters) > 1 and _is_hinted_run(function, parameters[1])
         takes_step = not takes_run and any(one.kind in (one.POSITIONAL_ONLY, one.POSITIONAL_OR_KEYWORD)

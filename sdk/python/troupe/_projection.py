@@ -7,6 +7,7 @@ import time
 from collections.abc import Callable, Sequence
 from typing import Any, Literal
 
+from . import _hints as hints
 from . import _bookkeeping as bookkeeping
 from ._bookkeeping import Definition
 from ._consumer import Start, check_cause_wait, check_version, consumer_name, start_fields
@@ -110,7 +111,7 @@ def _check_function(function: Callable[..., object]) -> None:
     if inspect.iscoroutinefunction(function) or inspect.isgeneratorfunction(function):
         raise TypeError(f"{name}: a projection must be a plain function, not async or a generator")
     try:
-        inspect.signature(function).bind(None, None)
+        hints.signature(function).bind(None, None)
     except TypeError:
         raise TypeError(f"{name}: a projection must take two arguments, (event, db)") from None
 

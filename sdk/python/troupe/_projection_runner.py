@@ -8,7 +8,6 @@ import os
 import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from typing import TypeVar
 
 from . import _wire as wire
 from ._bookkeeping import identity
@@ -24,7 +23,6 @@ from ._results import Cursor
 from ._scripts import CheckFailed, Json, run_script
 from ._tables import REPLACED, EventFailed, Replaced, Stale, Tables
 
-T = TypeVar("T")
 log = logging.getLogger("troupe")
 _LOOK_SECONDS = .5  # between looks at the database's state, which other programs change
 _QUIET_LOOKS = 60  # After so many looks without a change, the node is asked all the same.
@@ -41,7 +39,7 @@ class _Thread:
         self._executor = ThreadPoolExecutor(1, "troupe-" + projection.name)
         self._tables: Tables | None = None
 
-    def _run(self, work: Callable[[Tables], T]) -> T:
+    def _run[T](self, work: Callable[[Tables], T]) -> T:
         if not self._tables:
             db = open_connection(self._projection._connect)
             self._tables = Tables(self._projection._definition, db, self._strict)
@@ -59,7 +57,7 @@ class _Thread:
         if tables:
             tables.close()
 
-    async def call(self, work: Callable[[Tables], T]) -> T:
+    async def call[T](self, work: Callable[[Tables], T]) -> T:
         return await asyncio.get_running_loop().run_in_executor(self._executor, self._run, work)
 
     async def close(self) -> None:

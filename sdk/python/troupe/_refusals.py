@@ -3,7 +3,9 @@
 They follow the reason in the error text, as in `only 5 left [InsufficientFunds {"balance":5}]`. Every node stores that
 text and every client shows it, whereas a reply has to match the command's reply type.
 """
+import contextlib
 import functools
+import importlib
 import inspect
 import itertools
 import re
@@ -16,6 +18,7 @@ from . import _slips as slips
 from ._codec import Codec, Schema
 from ._errors import NamedRefusal, Refused
 from ._scalars import dumps, loads, plain
+from ._source import loaded
 
 _TEXT_MAX = 396  # bytes that a node keeps of a worker's error text
 _REASON_MIN = 40  # bytes of a reason that are kept at the cost of fields
@@ -101,19 +104,25 @@ def _subclasses(base: type[Refused]) -> Iterator[type[Refused]]:
 
 
 def _class_named(kind: str, origin: Any) -> type[Refused] | None:
-    """Finds the subclass of NamedRefusal among those that this program has defined. Nothing is imported.
+    """Finds the subclass of NamedRefusal among those that this program has defined. That includes a
+    `lazy import` of the class, or of what `origin` names. Nothing else is imported.
 
     Of several with one name, the class nearest to `origin`, the function that refused, is taken.
     """
     origin = inspect.unwrap(origin)
     module, qualname = getattr(origin, "__module__", None) or "", getattr(origin, "__qualname__", "")
     names = getattr(origin, "__globals__", {})
+    for name in origin.__code__.co_names if inspect.isfunction(origin) else ():
+        loaded(names.get(name))
+    for name in [one for one in list(sys.lazy_modules) if one.endswith("." + kind)]:
+        with contextlib.suppress(Exception):  # The code that uses the name will fail in the same way.
+            importlib.import_module(name.removesuffix("." + kind))
 
     def nearness(cls: type) -> tuple[int, bool, int]:
         scope = cls.__qualname__.rpartition(".")[0]
         shared = itertools.takewhile(lambda pair: pair[0] == pair[1], zip(cls.__module__.split("."), module.split(".")))
         return (len(scope) if cls.__module__ == module and qualname.startswith(scope + ".") else 0,
-                names.get(kind) is cls, len(list(shared)))
+                loaded(names.get(kind)) is cls, len(list(shared)))
 
     # A class that was defined again, as @dataclass(slots=True) does, replaces the earlier one.
     found = {(cls.__module__, cls.__qualname__): cls for cls in _subclasses(NamedRefusal) if cls.__name__ == kind}

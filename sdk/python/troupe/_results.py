@@ -3,11 +3,11 @@ import re
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
-from typing import Any, Generic, NamedTuple, TypeVar, Union
+from typing import Any, Generic, NamedTuple, TypeVar
 
 from ._aggregate import EPOCH
 
-T = TypeVar("T", covariant=True)
+T = TypeVar("T", covariant=True)  # Inferred from mutable fields, it would be invariant.
 
 
 class Position(NamedTuple):
@@ -20,7 +20,7 @@ class Position(NamedTuple):
         return f"{self.shard}:{self.offset}"
 
 
-Positions = Union[Position, str, Iterable[Union[Position, str]]]
+type Positions = Position | str | Iterable[Position | str]
 
 
 @dataclass

@@ -12,7 +12,7 @@ from . import _pydantic as pydantic
 from ._digest import CONTAINERS, Reach, reach_of
 from ._errors import Refused
 from ._guard import Watch, is_mutable, may_write
-from ._source import cells_of, parameters_of, tree_of
+from ._source import cells_of, loaded, parameters_of, tree_of
 
 if TYPE_CHECKING:
     from ._model import Handler, Model
@@ -92,7 +92,7 @@ class Review:
                 if not isinstance(node, ast.Assign):
                     continue
                 name, target = getattr(node.value, "id", ""), node.targets[0]
-                value = None if name in function.__code__.co_varnames else function.__globals__.get(name)
+                value = None if name in function.__code__.co_varnames else loaded(function.__globals__.get(name))
                 if isinstance(target, ast.Attribute) and isinstance(value, CONTAINERS):
                     self._share(f"{function.__qualname__} puts {name} itself into the state, so all entities share it",
                                 value, f"assign copy.deepcopy({name})")
@@ -126,8 +126,8 @@ class Review:
 
         def value(node: Any) -> Any:
             if isinstance(node, ast.Attribute):
-                return inspect.getattr_static(value(node.value), node.attr, None)
-            return names.get(getattr(node, "id", ""))
+                return loaded(inspect.getattr_static(value(node.value), node.attr, None))
+            return loaded(names.get(getattr(node, "id", "")))
 
         for node in ast.walk(tree) if tree else ():
             if isinstance(node, ast.Expr) and isinstance(node.value, ast.Call):

@@ -2,7 +2,7 @@
 import os
 import struct
 from collections.abc import Callable
-from typing import Generic, Protocol, TypeVar
+from typing import Protocol
 
 from . import _wire as wire
 from ._credentials import AROUND, Address, Credentials
@@ -38,10 +38,7 @@ class Way(Protocol):
     def dial(self) -> None: ...
 
 
-W = TypeVar("W", bound=Way)
-
-
-class Routes(Generic[W]):
+class Routes[W: Way]:
     """One event loop's connections to leaders (ways). An entity is named by its persistence id, "type|id"."""
 
     def __init__(self, credentials: Credentials, make: Callable[[Address, bytes], W]) -> None:

@@ -1,7 +1,7 @@
 """The parameters that a process manager's function gets: `Run`, or `Send` and `Step`."""
 from collections.abc import Callable, Mapping
 from datetime import datetime, timedelta
-from typing import TYPE_CHECKING, Any, TypeVar, overload
+from typing import TYPE_CHECKING, Any, overload
 
 from . import _metadata
 from ._aggregate import EPOCH, Command, Id
@@ -18,10 +18,6 @@ if TYPE_CHECKING:
     from ._step_signatures import Pending, StepSignatures
 else:
     StepSignatures = object
-
-T = TypeVar("T")
-U = TypeVar("U")
-V = TypeVar("V")
 
 
 def _start(execution: Execution, make: Callable[..., Request], *args: Any) -> Any:
@@ -63,7 +59,8 @@ class Send:
     def __init__(self, execution: Execution) -> None:
         self._execution = execution
 
-    def __call__(self, id: Id, command: Command[T], *, metadata: Mapping[str, str] | None = None) -> Pending[Sent[T]]:
+    def __call__[T](self, id: Id, command: Command[T], *,
+                    metadata: Mapping[str, str] | None = None) -> Pending[Sent[T]]:
         """Sends a command to the entity `id`, which is retried until it is accepted or raises `Refused`.
 
         The command takes effect only once, and cannot be cancelled. Several commands may be in flight
@@ -146,18 +143,18 @@ class Run:
         return pending
 
     @overload
-    def wait_for(self, type: Source, id: Id, __event: type[T], *, timeout: Duration | None = None,
-                 after: int | None = None) -> Pending[Stored[T]]:
+    def wait_for[T](self, type: Source, id: Id, __event: type[T], *, timeout: Duration | None = None,
+                    after: int | None = None) -> Pending[Stored[T]]:
         ...
 
     @overload
-    def wait_for(self, type: Source, id: Id, __first: type[T], __second: type[U], *, timeout: Duration | None = None,
-                 after: int | None = None) -> Pending[Stored[T | U]]:
+    def wait_for[T, U](self, type: Source, id: Id, __first: type[T], __second: type[U], *,
+                       timeout: Duration | None = None, after: int | None = None) -> Pending[Stored[T | U]]:
         ...
 
     @overload
-    def wait_for(self, type: Source, id: Id, __first: type[T], __second: type[U], __third: type[V], *,
-                 timeout: Duration | None = None, after: int | None = None) -> Pending[Stored[T | U | V]]:
+    def wait_for[T, U, V](self, type: Source, id: Id, __first: type[T], __second: type[U], __third: type[V], *,
+                          timeout: Duration | None = None, after: int | None = None) -> Pending[Stored[T | U | V]]:
         ...
 
     @overload

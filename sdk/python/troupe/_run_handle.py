@@ -5,7 +5,7 @@ import math
 import os
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
-from typing import TYPE_CHECKING, Any, Union
+from typing import TYPE_CHECKING, Any
 
 from . import _run_wire as runs
 from . import _wire as wire
@@ -19,7 +19,7 @@ from ._scalars import dumps
 if TYPE_CHECKING:
     from ._process import Process
 
-Trigger = Union[Sent[Any], Stored[Any], Position, str]
+type Trigger = Sent[Any] | Stored[Any] | Position | str
 _POLL_SECONDS = 20
 _ENDED = ("done", "failed", "cancelled", "skipped")
 

@@ -149,7 +149,7 @@ class Session:
 
     async def leave(self) -> None:
         """Tells the node that no attempt is running any more. Call it after `run` has ended."""
-        with contextlib.suppress(Error, asyncio.TimeoutError):
+        with contextlib.suppress(Error, TimeoutError):
             payload = wire.number(1, self.id) + wire.number(2, self._number + 1) + wire.number(5, 1)
             await asyncio.wait_for(call(self.host, self._shard(), "Send", payload), 1)
 

@@ -172,12 +172,9 @@ def dumps_typed(value: Any) -> str:
 
 
 def _datetime(text: str) -> datetime:
-    found = _TIME.fullmatch(text.upper())
-    if not found:
+    if not _TIME.fullmatch(text := text.upper()):
         raise ValueError
-    day, minute, second, fraction, zone = found.groups("")
-    zone = "+00:00" if zone == "Z" else zone if ":" in zone else f"{zone[:3]}:{zone[3:] or '00'}"
-    return datetime.fromisoformat(f"{day}T{minute}{second or ':00'}.{fraction:0<6}{zone}")
+    return datetime.fromisoformat(text)
 
 
 def _time(text: str) -> time:

@@ -5,7 +5,7 @@ import functools
 import linecache
 import warnings
 from collections.abc import Iterator
-from types import CodeType, FunctionType
+from types import CodeType, FunctionType, LazyImportType
 from typing import Any
 
 
@@ -79,6 +79,14 @@ def dump(node: Any) -> str:
     return type(node).__name__ + "(%s)" % ",".join(
         f"{name}={dump(value)}" for name, value in ast.iter_fields(node)
         if value not in (None, []) and name not in ("annotation", "returns", "type_comment", "type_params", "ctx"))
+
+
+def loaded(value: Any) -> Any:
+    """Returns what a value from a module's `__dict__` stands for, which for a `lazy import` imports it now."""
+    if type(value) is LazyImportType:
+        with contextlib.suppress(Exception):  # The code that uses the name will fail in the same way.
+            return value.resolve()
+    return value
 
 
 def cells_of(function: FunctionType) -> dict[str, Any]:

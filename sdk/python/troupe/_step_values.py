@@ -4,6 +4,7 @@ import dataclasses
 import enum
 import functools
 import hashlib
+import importlib
 import sys
 from pathlib import Path, PurePath
 from typing import Any
@@ -65,6 +66,8 @@ def copy_data(value: Any, outer: tuple[int, ...] = ()) -> Any:
     outer = (*outer, id(value))
     if cls in (list, tuple):
         return cls([copy_data(item, outer) for item in value])
+    if cls is frozendict:
+        return frozendict({key: copy_data(item, outer) for key, item in value.items()})
     if isinstance(value, (set, bytearray)):
         return copy.copy(value)
     if isinstance(value, dict):
@@ -92,8 +95,10 @@ def digest_of(args: tuple[Any, ...]) -> bytes:
 
 
 def _class_named(name: str) -> Any:
-    """Finds a class among the modules that this program has imported. Returns None if there is no such class."""
+    """Finds a class among the modules that this program imports, also lazily. Returns None if there is none."""
     module, _, path = name.partition(":")
+    if module in sys.lazy_modules:
+        importlib.import_module(module)
     found = functools.reduce(lambda owner, part: getattr(owner, part, None), path.split("."), sys.modules.get(module))
     return found if isinstance(found, type) else None
 

@@ -18,7 +18,7 @@ from ._closures import capture, unwrap_partial
 from ._codec import Codec
 from ._errors import Refused
 from ._model import checked_name
-from ._operations import TIMEOUTS, Duration, Failure, Request, checked_label, duration_ms
+from ._operations import Duration, Failure, Request, checked_label, duration_ms
 from ._scalars import dumps, loads
 from ._step_values import codec_of, copy_arguments, copy_data, digest_of, read_tagged, write_tagged
 
@@ -37,7 +37,7 @@ class StepFailed(Failure):
     """The exception of the last attempt as text, or "" if no attempt has failed."""
 
 
-class StepTimeout(StepFailed, *TIMEOUTS):  # type: ignore[misc]
+class StepTimeout(StepFailed, TimeoutError):
     """A step's `timeout` has passed."""
 
 
@@ -134,7 +134,7 @@ _shapes: dict[object, _Shape] = {}
 def _inspect(name: str, function: Callable[..., Any], count: int) -> _Shape:
     key_parameter, codec = "", None
     with contextlib.suppress(ValueError):  # A built-in function may have no signature.
-        signature = inspect.signature(function)
+        signature = hints.signature(function)
         required = [one for one in signature.parameters.values()
                     if one.default is one.empty and one.kind not in (one.VAR_POSITIONAL, one.VAR_KEYWORD)]
         if count:
@@ -148,10 +148,17 @@ def _inspect(name: str, function: Callable[..., Any], count: int) -> _Shape:
         elif required:
             key_parameter = required[0].name
     hinted = function.func if isinstance(function, functools.partial) else function
-    if inspect.isroutine(hinted) and "return" in getattr(hinted, "__annotations__", {}):
+    if inspect.isroutine(hinted) and "return" in hints.written(hinted):
         hint = hints.of_function(hinted, "return")
         codec = None if hint in (Any, object) else codec_of(hint)
     return _Shape(key_parameter, inspect.iscoroutinefunction(function), codec)
+
+
+def _return_hint(function: FunctionType) -> object:
+    try:
+        return function.__annotations__.get("return", ...)
+    except Exception:  # The hint of a parameter may name what only type checkers import.
+        return hints.written(function).get("return", ...)
 
 
 def _shape_of(name: str, function: Callable[..., Any], count: int) -> _Shape:
@@ -160,7 +167,7 @@ def _shape_of(name: str, function: Callable[..., Any], count: int) -> _Shape:
         return _inspect(name, function, count)
     # The functions that a decorator returns share their code, but not their signature.
     key = (plain if vars(plain) else plain.__code__, plain is function, count, plain.__module__,
-           plain.__annotations__.get("return", ...))
+           _return_hint(plain))
     shape = _shapes.get(key)
     if shape is None:
         if len(_shapes) == _SHAPES_MAX:

@@ -7,6 +7,7 @@ from collections.abc import Awaitable, Callable, Iterable, Iterator
 from dataclasses import dataclass
 from typing import Any
 
+from . import _hints as hints
 from . import _unawaited as unawaited
 from ._consumer import Start, check_cause_wait, check_version, start_fields
 from ._delete import CHANGED, DELETED, Changed
@@ -83,7 +84,7 @@ def _check_function(function: Any, role: str, parameter: str) -> None:
            for one in (function, inspect.unwrap(function))):
         raise TypeError(f"{name}: a subscription's function must not be a generator; remove the yield")
     try:
-        inspect.signature(function).bind(None)
+        hints.signature(function).bind(None)
     except TypeError:
         raise TypeError(f"{name}: expected a function of one argument, ({parameter})") from None
 

@@ -1,13 +1,13 @@
 """Validates the parts of a `together` call, and encodes them as the built-in command "$Together" (proto/together.h)."""
 from collections.abc import Awaitable, Sequence
-from typing import Any, NamedTuple, Optional, Union
+from typing import Any, NamedTuple
 
 from . import _wire as wire
 from ._aggregate import Command, Id, checked_id
 from ._errors import BadRequest, Conflict, Error, Internal, NotFound, Quarantined, Refused
 from ._results import Sent
 
-Part = Union[tuple[Id, Command[Any]], tuple[Id, Command[Any], Optional[int]]]
+type Part = tuple[Id, Command[Any]] | tuple[Id, Command[Any], int | None]
 """One command of `together`: (id, command), or (id, command, expected sequence number)."""
 TOGETHER = "$Together"
 _PARTS_MAX = 8

@@ -10,7 +10,7 @@ import types
 import unicodedata
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from typing import Any, ClassVar, Optional, Union
+from typing import Any, ClassVar
 
 from ._aggregate import Aggregate, Command, Id, checked_id, command, query, require
 from ._model import Model, checked_name
@@ -49,7 +49,7 @@ class Unique(Aggregate):
     Claimed: ClassVar[type[_Claimed]] = _Claimed
     Released: ClassVar[type[_Released]] = _Released
     _troupe_hash: ClassVar[Callable[[str], str]]
-    owner: Optional[str] = None
+    owner: str | None = None
 
     @classmethod
     def id(cls, value: str) -> str:
@@ -74,23 +74,23 @@ class Unique(Aggregate):
         return [claim] if cls.id(old) == claim[0] or _is_erased(old) else [cls.release(old, owner), claim]
 
     @command
-    def claim_(self, owner: str) -> Optional[_Claimed]:
+    def claim_(self, owner: str) -> _Claimed | None:
         require(self.owner in (None, owner) or _is_erased(self.owner), f"the {self._troupe_name} is taken")
         return Claimed(owner) if self.owner != owner else None
 
     @command
-    def release_(self, owner: str) -> Optional[_Released]:
+    def release_(self, owner: str) -> _Released | None:
         if self.owner != owner and (_is_erased(owner) or _is_erased(self.owner)):
             return None
         require(self.owner == owner, f"the {self._troupe_name} does not belong to this owner")
         return Released()
 
     @query
-    def owner_(self) -> Optional[str]:
+    def owner_(self) -> str | None:
         """The owner, or None after a release. A value that was never claimed has no entity: that is `NotFound`."""
         return None if _is_erased(self.owner) else self.owner
 
-    def evolve(self, event: Union[_Claimed, _Released]) -> None:
+    def evolve(self, event: _Claimed | _Released) -> None:
         self.owner = event.owner if isinstance(event, Claimed) else None
 
 

@@ -12,7 +12,7 @@ import threading
 import time
 from collections.abc import AsyncIterator, Callable
 from pathlib import Path
-from typing import Any, Union
+from typing import Any
 
 from . import _slips
 from ._aggregate import Aggregate
@@ -34,7 +34,7 @@ from ._subscription_consumer import SubscriptionConsumer
 from ._turns import States
 from ._unique import log_doubtful_owners
 
-Follower = Union[Process, Projection, Subscription]
+type Follower = Process | Projection | Subscription
 FOLLOWERS = Process, Projection, Subscription
 _JOIN_SECONDS = 2
 
@@ -181,10 +181,10 @@ class Worker:
         try:
             try:
                 await asyncio.wait_for(ready.wait(), timeout)
-            except asyncio.TimeoutError:
+            except TimeoutError:
                 urls = ", ".join(node.url for node in self._nodes)
                 raise Unavailable(f"no node has accepted this worker in {timeout:g} s; tried {urls}") from None
-            with contextlib.suppress(asyncio.TimeoutError):  # A projection may be waiting for its database.
+            with contextlib.suppress(TimeoutError):  # A projection may be waiting for its database.
                 await asyncio.wait_for(complete.wait(), _JOIN_SECONDS if unjoined else 0)
             if not task.done():
                 block = asyncio.current_task()
@@ -192,7 +192,7 @@ class Worker:
         except asyncio.CancelledError:
             if not (_slips.is_strict and block and task.done()) or task.cancelled():
                 raise
-            getattr(block, "uncancel", int)()  # It exists from Python 3.11 on.
+            block.uncancel()
         finally:
             block = None
             await cancel(task)

@@ -15,7 +15,7 @@ from collections import Counter
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime, timedelta, timezone
-from typing import Any, Generic, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from . import _metadata
 from . import _refusals as refusals
@@ -45,9 +45,6 @@ from ._turns import check_evolved, check_shared, decide, pack_plans, parse_event
 __all__ = ["Raw", "Reaction", "Scenario", "Slow", "StartNode", "TestNode", "Together", "Tries", "deliver", "given",
            "project", "react", "together"]
 __unittest = __tracebackhide__ = True  # unittest and pytest show the line of the test.
-A = TypeVar("A", bound=Aggregate)
-C = TypeVar("C")
-K = TypeVar("K", bound=Id)
 Later = tuple[Duration, Id, object]
 _TIME = datetime(2030, 1, 1, tzinfo=timezone.utc)
 _AT_ONCE_MAX = 1000
@@ -106,7 +103,7 @@ def _unstorable(value: Any, field: str = "", depth: int = 1) -> str:
     return next(filter(None, (_unstorable(item, field or str(key), depth + 1) for key, item in items)), "")
 
 
-class Scenario(Generic[A]):
+class Scenario[A: Aggregate]:
     """One entity under test, created by `given`. Steps can be chained, and each `when` continues from the last."""
 
     def __init__(self, aggregate: type[A], events: Iterable[object], id: Id, time: datetime) -> None:
@@ -405,7 +402,7 @@ class Scenario(Generic[A]):
             twin = self._restored()
 
 
-def given(aggregate: type[A], *events: object, id: Id = "test", time: datetime = _TIME) -> Scenario[A]:
+def given[A: Aggregate](aggregate: type[A], *events: object, id: Id = "test", time: datetime = _TIME) -> Scenario[A]:
     """Starts a test of an entity whose history is `events`. Include a `Timer` or `Effect` to make it pending."""
     return Scenario(aggregate, events, id, time)
 
@@ -555,8 +552,8 @@ def react(process: Process, id: Id, event: object, *outcomes: object, steps: Map
     return first
 
 
-def project(projection: Projection, connection: C, events: Mapping[K, Sequence[object]], *,
-            metadata: Mapping[str, str] | None = None) -> C:
+def project[C, K: Id](projection: Projection, connection: C, events: Mapping[K, Sequence[object]], *,
+                      metadata: Mapping[str, str] | None = None) -> C:
     """Creates the projection's tables in `connection`, applies `events` (by entity id), and returns `connection`.
 
     Each event has the given `metadata`. `Delete()` after an entity's events runs the projection's `forget`, and
@@ -567,8 +564,8 @@ def project(projection: Projection, connection: C, events: Mapping[K, Sequence[o
     return connection
 
 
-def deliver(subscription: Subscription, events: Mapping[K, Sequence[object]], *, read: Callable[[], Awaitable[C] | C],
-            metadata: Mapping[str, str] | None = None) -> C:
+def deliver[K: Id, C](subscription: Subscription, events: Mapping[K, Sequence[object]], *,
+                      read: Callable[[], Awaitable[C] | C], metadata: Mapping[str, str] | None = None) -> C:
     """Passes `events` (by entity id) to a subscription, and returns `read()`, which returns what the store then holds.
 
     The events are then delivered again, from several starting points, as after a crash. The test fails if that raises
