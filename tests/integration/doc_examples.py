@@ -45,7 +45,7 @@ class Examples(unittest.TestCase):
     def run_python(self):
         for path in programs("python"):
             with self.subTest(path.name):
-                self.call("/usr/bin/python3", path)
+                self.call(sys.executable, "-W", "error", path)
 
     def run_typescript(self):
         subprocess.run(["make", "-s", "-C", ROOT, "typescript"], check=True)

@@ -68,7 +68,7 @@ class Site(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
         cls.folder = Path(cls.enterClassContext(tempfile.TemporaryDirectory(prefix="troupe-test-")))
-        subprocess.run(["/usr/bin/python3", "-B", "-m", "mkdocs", "build", "--strict", "-f", SOURCES / "mkdocs.yml",
+        subprocess.run([sys.executable, "-B", "-m", "mkdocs", "build", "--strict", "-f", SOURCES / "mkdocs.yml",
                         "-d", cls.folder], check=True)
         server = cls.enterClassContext(
             http.server.ThreadingHTTPServer(("127.0.0.1", 0), functools.partial(Quiet, directory=cls.folder)))

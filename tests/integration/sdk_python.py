@@ -1,21 +1,14 @@
 #!/usr/bin/env python3
-"""Runs the tests of the Python package, sdk/python/tests. `-k WORD` selects some.
-
-A Python that lacks the PostgreSQL drivers or the ORMs hands over to Debian's, for which `make deps` installs them.
-"""
-import importlib.util
+"""Runs the tests of the Python package, sdk/python/tests, with warnings as errors. `-k WORD` selects some."""
 import os
 import sys
 import unittest
 
 from node import ROOT
 
-DEBIAN = "/usr/bin/python3"
-NEEDED = "psycopg", "psycopg2", "sqlalchemy", "django"
-
 if __name__ == "__main__":
-    if sys.executable != DEBIAN and not all(map(importlib.util.find_spec, NEEDED)):
-        os.execv(DEBIAN, [DEBIAN, *sys.argv])
     os.environ["TROUPE_STRICT"] = "1"  # test_lenient.py turns it off.
+    os.environ["PYTHONWARNINGS"] = "error::DeprecationWarning"  # for the programs that the tests start
     sys.path.insert(0, os.path.join(ROOT, "sdk/python"))
-    unittest.main(None, argv=[sys.argv[0], "discover", "-s", os.path.join(ROOT, "sdk/python/tests"), *sys.argv[1:]])
+    unittest.main(None, argv=[sys.argv[0], "discover", "-s", os.path.join(ROOT, "sdk/python/tests"), *sys.argv[1:]],
+                  warnings="error")

@@ -1,10 +1,6 @@
 #!/usr/bin/env python3
-"""The manual's examples of a subscription, against a real Redis server, while workers, the node and Redis are killed.
-
-A Python that lacks the Redis client hands over to Debian's, for which `make deps` installs it.
-"""
+"""The manual's examples of a subscription, against a real Redis, while workers, the node and Redis are killed."""
 import contextlib
-import importlib.util
 import os
 import runpy
 import shutil
@@ -17,13 +13,12 @@ from collections import Counter
 from pathlib import Path
 from unittest import mock
 
+import redis
+
 from cli import run_troupe
 from node import ROOT, Node, troupe, until
 
-if not importlib.util.find_spec("redis") and sys.executable != "/usr/bin/python3":
-    os.execv("/usr/bin/python3", ["/usr/bin/python3", *sys.argv])
 sys.path.insert(0, ROOT + "/sdk/python")
-import redis  # noqa: E402
 from troupe import Client, Command  # noqa: E402
 
 EXAMPLES = ROOT + "/docs/subscriptions"

@@ -5,7 +5,6 @@ docs/quickstart.md and docs/tutorial.md are typed as printed, with the node on f
 """
 import contextlib
 import os
-import subprocess
 import sys
 import tempfile
 import unittest
@@ -37,12 +36,6 @@ class Installed(unittest.TestCase):
         reader.do(Command(None, f"cp -r {quote(ROOT)}/docs/shop/python shop && cd shop && cp {quote(ROOT)}/sdk/python/"
                                 "{examples/account,tests/mistakes}.py . && mypy --strict . && mypy --strict -p troupe"))
         reader.finish()
-
-    def test_its_own_tests_with_current_libraries(self) -> None:
-        self.reader.do(Command(None, "python3 -m venv ~/venv && ~/venv/bin/pip install sqlalchemy django "
-                                     "'psycopg[binary]' psycopg2-binary opentelemetry-sdk redis 'pydantic[email]'"))
-        subprocess.run([f"{self.reader.home}/venv/bin/python", "-W", "error::DeprecationWarning",
-                        f"{ROOT}/tests/integration/sdk_python.py"], check=True)
 
     def test_django_under_gunicorn_with_gevent(self) -> None:
         paths = ":".join(f"{ROOT}/{path}" for path in ("sdk/python", "tests/integration"))

@@ -49,6 +49,6 @@ class Bed(unittest.IsolatedAsyncioTestCase):
         while text not in lines[-1]:
             try:
                 lines.append((await asyncio.wait_for(self.log.get(), 30)).message)
-            except asyncio.TimeoutError:
+            except TimeoutError:
                 self.fail(f"{text!r} is not in the log: {lines}")
         return lines[-1]

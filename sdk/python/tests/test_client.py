@@ -28,7 +28,7 @@ class Clients(Bed):
             return head + await reader.readexactly(int.from_bytes(head, "big"))
 
         async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-            self.stack.callback(asyncio.current_task().cancel)  # Python 3.9 would collect a task that nobody holds.
+            self.stack.callback(asyncio.current_task().cancel)
             back, on = await asyncio.open_connection(self.node.host, self.node.port)
             try:
                 on.write(await reader.readexactly(8))

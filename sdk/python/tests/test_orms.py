@@ -1,4 +1,4 @@
-"""Projections that write through SQLAlchemy and Django. tests/interop/python.py runs these with current versions."""
+"""Projections that write through SQLAlchemy and Django."""
 import asyncio
 from collections.abc import Callable
 from typing import Any

@@ -80,7 +80,7 @@ class WithSqlite(Projected):
                 with self.assertRaises(troupe.Timeout) as caught:
                     seen.wait(at, 0)
                 return bool(re.search(text, said := str(caught.exception)))
-            with contextlib.suppress(asyncio.TimeoutError):
+            with contextlib.suppress(TimeoutError):
                 await self.until(is_said)
             self.assertRegex(said, text)
 

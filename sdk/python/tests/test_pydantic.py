@@ -1,4 +1,4 @@
-"""Pydantic v2 models as commands, events, replies and state. Needs no node; `make interop` installs Pydantic."""
+"""Pydantic v2 models as commands, events, replies and state. Needs no node."""
 import copy
 import dataclasses
 import enum
@@ -14,6 +14,10 @@ from pathlib import Path
 from typing import Annotated, Any, Generic, Literal, Optional, TypeVar, Union
 from uuid import UUID, uuid4
 
+import pydantic
+from pydantic import AfterValidator, BaseModel, ConfigDict, EmailStr, Field, HttpUrl, RootModel, SecretStr
+from pydantic.alias_generators import to_camel
+
 from troupe import Aggregate, Command, Effect, Invalid, Reply, Send, Stored, Timer, Unreadable, command, event, process
 from troupe import query
 from troupe._codec import Schema, Use
@@ -21,14 +25,6 @@ from troupe._guard import Watch
 from troupe._model import Model, model_of
 from troupe._turns import _weigh, read_arguments
 from troupe.testing import Raw, given, react
-
-try:
-    import email_validator  # noqa: F401
-    import pydantic
-    from pydantic import AfterValidator, BaseModel, ConfigDict, EmailStr, Field, HttpUrl, RootModel, SecretStr
-    from pydantic.alias_generators import to_camel
-except ImportError:
-    raise unittest.SkipTest("Pydantic v2 with email-validator is not installed; `make interop` runs these tests")
 
 T = TypeVar("T")
 

@@ -23,7 +23,6 @@ from troupe._step_values import digest_of, read_tagged, write_tagged
 from troupe.testing import Slow, Tries, react
 
 DAY = timedelta(days=1)
-needs_groups = unittest.skipUnless(sys.version_info >= (3, 11), "TaskGroup and timeout need Python 3.11")
 
 
 def with_run(body, **script):
@@ -133,7 +132,6 @@ class Concurrency(unittest.TestCase):
             done = with_run(body, steps={"slow": Slow(11, 1)})
         self.assertEqual((done.state, done.elapsed.seconds), ("failed", 10))
 
-    @needs_groups
     def test_a_task_group_takes_operations_and_cancels_the_siblings(self) -> None:
         async def body(run):
             async with asyncio.timeout(500), asyncio.TaskGroup() as group:

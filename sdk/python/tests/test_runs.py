@@ -2,12 +2,10 @@
 import asyncio
 import contextlib
 import gc
-import importlib.util
 import random
 import sys
 import tempfile
 import time
-import unittest
 import weakref
 from collections import Counter
 from datetime import timedelta
@@ -423,7 +421,6 @@ class Options(Runs):
         await self.work(self.process)
         self.assertEqual(await handle.result(), 2)
 
-    @unittest.skipUnless(importlib.util.find_spec("opentelemetry"), "needs opentelemetry-sdk")
     async def test_a_step_runs_in_the_trace_of_the_command(self) -> None:
         from opentelemetry import trace
         from opentelemetry.sdk.trace import TracerProvider
@@ -474,7 +471,7 @@ class Replays(Runs):
             for one in asyncio.as_completed([run.step(f"fetch-{n}", fetch, event.id, n) for n in (1, 2, 3)]):
                 order.append(await one)
                 await run.send(event.id + "-order", Tally.add(order[-1]))
-            with contextlib.suppress(asyncio.TimeoutError):
+            with contextlib.suppress(TimeoutError):
                 await asyncio.wait_for(run.wait_for(Tally, "silent", Added), .02)
             try:
                 await run.send(event.id, Tally.add(-1))

@@ -1,14 +1,12 @@
 """Steps that race, block, fail or are cancelled, in functions with (event, send, step), with a real node."""
 import asyncio
 import contextlib
-import importlib.util
 import os
 import re
 import subprocess
 import sys
 import threading
 import time
-import unittest
 from decimal import Decimal
 from pathlib import Path
 from unittest import mock
@@ -43,11 +41,6 @@ class Steps(Case):
                 await call()
             if re.search(pattern, str(raised.exception)) or time.monotonic() > deadline:
                 return self.assertRegex(str(raised.exception), pattern)
-
-    def patch(self, patcher):
-        """Stands in for enterContext, which needs Python 3.11."""
-        self.addCleanup(patcher.stop)
-        return patcher.start()
 
     def gate(self) -> threading.Event:
         """An event for a step's thread to wait for, which is set at the latest when the test ends."""
@@ -128,7 +121,7 @@ class Races(Steps):
         async def run(send: Send, step: Step) -> None:
             try:
                 await asyncio.wait_for(step("slow", lambda: (calls.append(1), gate.wait(SECONDS))), .5)
-            except asyncio.TimeoutError:
+            except TimeoutError:
                 await send("timed-out", Tally.add())
 
         await self.finish(run, run)
@@ -136,7 +129,6 @@ class Races(Steps):
         self.assertEqual(await self.added("timed-out"), [1])
         self.assertLessEqual(len(calls), 1)
 
-    @unittest.skipUnless(hasattr(asyncio, "TaskGroup"), "needs Python 3.11")
     async def test_a_task_group_cancels_the_sibling_of_a_refused_step(self) -> None:
         calls, began = [], asyncio.Event()
 
@@ -165,7 +157,7 @@ class Races(Steps):
 
     async def test_a_timeout_around_a_command_halts_with_a_remedy(self) -> None:
         async def run(send: Send, step: Step) -> None:
-            with contextlib.suppress(asyncio.TimeoutError):
+            with contextlib.suppress(TimeoutError):
                 await asyncio.wait_for(send("a", troupe.Command.json("nobody", "Pay")), .2)
             await send("unsent", Tally.add())
 
@@ -249,7 +241,7 @@ class Attempts(Steps):
         async def body(event, send, step) -> None:
             await send("stop", Tally.add(await step("export", lambda: (calls.append(1), gate.wait(60), 7)[2])))
 
-        self.patch(mock.patch.dict("os.environ", TROUPE_GRACE="100ms"))
+        self.enterContext(mock.patch.dict("os.environ", TROUPE_GRACE="100ms"))
         manager, source, worker = await self.serve(body)
         sent = await self.client.send("a", source.add())
         await self.until(lambda: calls)
@@ -264,7 +256,7 @@ class Attempts(Steps):
         self.assertEqual((calls, await self.added("stop")), ([1], [7]))
 
     async def test_a_corrected_name_does_not_handle_old_events_again(self) -> None:
-        source, charged = await self.new_source(), self.patch(mock.patch("os.getlogin"))
+        source, charged = await self.new_source(), self.enterContext(mock.patch("os.getlogin"))
         charged.return_value = ""
 
         async def fulfilment(event: Stored[Added], send: Send, step: Step) -> None:
@@ -347,7 +339,6 @@ class Attempts(Steps):
         await self.finish(run, run)
         self.assertEqual(results, [{1: Decimal("1.50")}] * 2)
 
-    @unittest.skipUnless(importlib.util.find_spec("django"), "needs Django")
     async def test_django_recovers_from_a_lost_connection(self) -> None:
         source = await self.new_source()
         program = f"""if True:
