@@ -1,6 +1,6 @@
 // A worker for load and fault tests: the account that is built into the node, without transfers.
 //
-//   node account.js [--node URL] [--type NAME] [--patience-ms N] [--memory-mb N] [--event-version 2]
+//   node account.ts [--node URL] [--type NAME] [--patience-ms N] [--memory-mb N] [--event-version 2]
 import { parseArgs } from "node:util";
 import { aggregate, refuse, t, versions, work } from "troupe";
 

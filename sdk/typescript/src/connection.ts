@@ -78,7 +78,7 @@ export class Connection {
       return true;
     };
     const place = this.address.socket;
-    const options = { ...place, noDelay: true, autoSelectFamily: true, onread: { buffer: READ_BUFFER, callback } };
+    const options = { ...place, noDelay: true, onread: { buffer: READ_BUFFER, callback } };
     const socket = this.#held && "host" in place ? this.#secure({ ...options, ...place }) : connect(options);
     socket.on("error", (error) => socket === this.#socket && this.#fail(error));
     socket.on("close", () => socket === this.#socket && this.close("the node closed the connection"));

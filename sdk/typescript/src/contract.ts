@@ -53,7 +53,7 @@ const fieldOf = (values: Values, name: string): unknown =>
   name in Object.prototype && !Object.hasOwn(values, name) ? undefined : values[name];
 
 const UINT64 = schemaOf((value) => {
-  const integer = integerOf(value) ?? BigInt(-1);
+  const integer = integerOf(value) ?? -1n;
   return BigInt.asUintN(64, integer) === integer ? integer : expected("an unsigned whole number of 64 bits", value);
 }, t.bigint.write);
 

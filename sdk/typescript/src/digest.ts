@@ -180,7 +180,8 @@ export class Code {
     });
     // Other files have no say about a constant of the reader's own file, unless it is a copy: `const id = config.id`.
     const home = this.#files.find((file) => file.url === url);
-    const isOwn = home?.text.split(`const ${key} = `, 2).at(1)?.split(/[;\n]/, 1)[0].includes(key) === false;
+    const declaration = new RegExp(`const ${RegExp.escape(key)} += `); // Node.js puts spaces in the place of a type.
+    const isOwn = home?.text.split(declaration, 2).at(1)?.split(/[;\n]/, 1)[0].includes(key) === false;
     if (!this.#files.some((file) => (!isOwn || file === home) && file.volatile.has(key))) return false;
     if (text.length >= 10 && text !== hostname() && this.#files.some((file) => file.text.includes(text))) return false;
     return (this.#hasGuessed = true);

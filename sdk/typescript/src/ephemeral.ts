@@ -22,7 +22,7 @@ export interface TestNodeOptions {
 }
 
 /** A real node on temporary data, with a worker in this process. */
-export interface TestNode {
+export interface TestNode extends AsyncDisposable {
   /** The node's RPC address, for clients that the application creates itself. */
   readonly url: string;
   /** The node's HTTP address. */
@@ -38,7 +38,7 @@ export interface TestNode {
    * own time, and the node becomes idle before the clock moves on.
    */
   advance(by: Duration): Promise<Date>;
-  /** Stops the worker and the node, and removes the data. Until then the process stays alive. */
+  /** Stops the worker and the node, and removes the data, as `await using` does. Until then the process stays alive. */
   stop(): Promise<void>;
 }
 
@@ -104,7 +104,7 @@ class Daemon {
 /**
  * Starts a throw-away node, and a worker that serves `parts`. Resolves when the worker is connected.
  *
- * @example const node = await startNode([order, fulfilment]); await node.advance({ days: 3 }); await node.stop();
+ * @example await using node = await startNode([order, fulfilment]); await node.advance({ days: 3 });
  */
 export async function startNode(parts: readonly Part[], given: TestNodeOptions = {}): Promise<TestNode> {
   strictly(() => checkOptions("startNode", given, ["options", "timeoutMs", "log"]));
@@ -144,5 +144,6 @@ export async function startNode(parts: readonly Part[], given: TestNodeOptions =
     idle: () => request(0, timeoutMs),
     advance: async (by) => request(millisecondsOf(by), timeoutMs),
     stop,
+    [Symbol.asyncDispose]: stop,
   };
 }

@@ -1,6 +1,6 @@
 // Computes the same stable string hash as the node.
-const FACTOR = BigInt("0xc6a4a7935bd1e995");
-const SHIFT = BigInt(47);
+const FACTOR = 0xc6a4a7935bd1e995n;
+const SHIFT = 47n;
 const times = (n: bigint): bigint => BigInt.asUintN(64, n * FACTOR);
 const fold = (n: bigint): bigint => n ^ (n >> SHIFT);
 

@@ -15,7 +15,6 @@ import { standardError } from "./log.js";
 import { type WithMetadata, NO_METADATA, printMetadata } from "./metadata.js";
 import { timeoutOf, whole } from "./options.js";
 import { type CommandPart, type EncodedPart, blame, encodeParts } from "./parts.js";
-import { randomHex } from "./random.js";
 import { type Schema, show, t } from "./schema.js";
 import { atMost } from "./wait.js";
 
@@ -68,6 +67,10 @@ interface Result {
 
 /** Below the idle timeouts that proxies usually have. */
 const POLL_MS = 20_000;
+
+/** Returns 128 random bits. `crypto.randomUUID` is missing from pages that are not served over HTTPS. */
+const randomHex = (): string =>
+  Array.from(crypto.getRandomValues(new Uint32Array(4)), (word) => word.toString(16).padStart(8, "0")).join("");
 
 function baseOf(url: unknown): string {
   if (typeof url !== "string" || !/^(?:https?:\/\/[^\s/?#@]+)?(?:\/[^\s?#]*)?$/i.test(url))
@@ -141,7 +144,7 @@ export class Client {
     const given: ClientOptions = typeof options === "string" ? { url: options } : options;
     checkCallOptions("new Client", given, ["url", "token", "timeoutMs", "fetch"]);
     if ("nodes" in given) throw new TypeError('new Client: troupe/browser takes "url", an HTTP address, not "nodes"');
-    const globalFetch: Fetch = (url, init) => (globalThis as unknown as { fetch: Fetch }).fetch(url, init);
+    const globalFetch: Fetch = (url, init) => globalThis.fetch(url, init);
     const { url = "", token, timeoutMs = 30_000, fetch = globalFetch } = given;
     this.#transport = new Transport(baseOf(url), token, fetch);
     this.#timeoutMs = timeoutOf(timeoutMs);

@@ -1,6 +1,5 @@
 // Parses and prints JSON without rounding any number.
 import { brand } from "./brand.js";
-import { randomHex } from "./random.js";
 
 /** A number that `JSON.parse` would round to a whole one, as it was written. Its schema decides. */
 export class Numeral {
@@ -14,39 +13,35 @@ export class Numeral {
 
 brand(Numeral, "Numeral");
 
-const SUSPECT = /\d(?:[\d.]{15}|[eE]-\d{3})/;
-const TOKEN = /\\.|"|-?(\d+)(?:\.(\d+))?(?:[eE]([-+]?\d+))?/g;
-const MARK = randomHex();
+/** Only a text with such a number can lose digits. The others are parsed without a reviver, which is much faster. */
+const SUSPECT = /(?<![\w".-])-?\d(?:[\d.]{15}|[\d.]*[eE]-\d{3})/;
+const NUMBER = /(\d+)(?:\.(\d+))?(?:[eE](.+))?/;
 
-function isRounded(text: string, whole: string, fraction = "", exponent = "0"): boolean {
-  const value = Number(text);
-  if (!Number.isSafeInteger(value)) return Number.isInteger(value);
-  return /[1-9]/.test((whole + fraction).slice(Math.max(0, whole.length + Number(exponent))));
+/** Replaces a number with a `Numeral` if it is whole, and either too large to be exact or whole only by rounding. */
+function revive(_: string, value: unknown, context: { source?: string }): unknown {
+  if (!Number.isInteger(value)) return value;
+  const source = context.source as string;
+  if (!Number.isSafeInteger(value)) return new Numeral(source);
+  if (source === String(value)) return value;
+  const [, whole, fraction = "", exponent = "0"] = NUMBER.exec(source) as RegExpExecArray;
+  const dropped = (whole + fraction).slice(Math.max(0, whole.length + Number(exponent)));
+  return /[1-9]/.test(dropped) ? new Numeral(source) : value;
 }
 
 export function parseJson(text: string): unknown {
-  if (!SUSPECT.test(text)) return JSON.parse(text);
-  let quoted = false;
-  const marked = text.replace(TOKEN, (token, whole?: string, fraction?: string, exponent?: string) => {
-    if (token === '"') quoted = !quoted;
-    return !quoted && whole && isRounded(token, whole, fraction, exponent) ? `"${MARK}${token}"` : token;
-  });
-  if (marked.length === text.length) return JSON.parse(text);
-  return JSON.parse(marked, (_, value: unknown) =>
-    typeof value === "string" && value.startsWith(MARK) ? new Numeral(value.slice(MARK.length)) : value,
-  );
+  return SUSPECT.test(text) ? JSON.parse(text, revive) : JSON.parse(text);
 }
 
 /** Any JSON value. A whole number beyond 2^53 is a bigint. */
 export type Json = null | boolean | number | bigint | string | Json[] | { [key: string]: Json };
 
-/** Large doubles get an exponent, which tells them from bigints when they are read back. */
-export function printJson(value: Json): string {
-  if (typeof value === "bigint") return String(value);
-  if (typeof value === "number" && Math.abs(value) > Number.MAX_SAFE_INTEGER) return value.toExponential();
-  if (typeof value !== "object" || value === null) return JSON.stringify(value);
-  if (Array.isArray(value)) return `[${value.map(printJson).join()}]`;
-  return `{${Object.entries(value)
-    .map(([key, item]) => `${JSON.stringify(key)}:${printJson(item)}`)
-    .join()}}`;
+/** Reads `this[key]`, because the second argument has been through `toJSON`, which many programs give to bigints. */
+function replace(this: Record<string, Json>, key: string): unknown {
+  const value = this[key];
+  if (typeof value === "bigint") return JSON.rawJSON(String(value));
+  const isLarge = typeof value === "number" && Math.abs(value) > Number.MAX_SAFE_INTEGER;
+  return isLarge ? JSON.rawJSON(value.toExponential()) : value;
 }
+
+/** Large doubles get an exponent, which tells them from bigints when they are read back. */
+export const printJson = (value: Json): string => JSON.stringify(value, replace);

@@ -68,7 +68,7 @@ export class Routes {
   readonly #all = new Map<string, Route>();
   readonly #ofShard = new Map<number, Route>();
   readonly #trails = new Map<Trail["entity"], Trail>();
-  #shards = BigInt(1);
+  #shards = 1n;
   #forwarded = 0;
 
   constructor(private readonly credentials: Credentials) {}

@@ -62,7 +62,6 @@ const copier = processManager("copier").on(shelf, {
 const url = setting("NODE_HTTP");
 const client = new Client();
 const page = new web.Client(url);
-const { fetch } = globalThis as unknown as { fetch: web.Fetch };
 const respond = (status: number, body: string) => ({ status, headers: { get: () => null }, text: async () => body });
 
 test("troupe/browser imports no module of Node.js", () => {

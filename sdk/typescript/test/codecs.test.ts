@@ -55,6 +55,12 @@ test("nothing is rounded, nulled or lost in silence", () => {
   assert.equal(t.int.parse("7.00000000000000000000"), 7);
 });
 
+test("a program's BigInt.prototype.toJSON does not change what is stored", (context) => {
+  Object.assign(BigInt.prototype, { toJSON: () => "text" });
+  context.after(() => Reflect.deleteProperty(BigInt.prototype, "toJSON"));
+  assert.equal(t.json.stringify([2n ** 62n, 2 ** 62]), "[4611686018427387904,4.611686018427388e+18]");
+});
+
 test("every type survives its encoding", () => {
   const pay = t.union("by", { card: { number: t.bigint }, cash: {} });
   const schema = t.object({ at: t.date, pay: t.array(pay.nullable()), large: t.number, left: t.int.optional() });

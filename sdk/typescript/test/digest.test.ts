@@ -151,6 +151,16 @@ test("a name that other code sets from the clock hides no constant", () => {
     assert.ok(digestAlone(main, other) !== digestAlone(main, other, ["2026", "2025"]), main);
 });
 
+test("nor does it hide a constant whose type Node.js has stripped", () => {
+  const main = `import "./jobs.mjs"; import { root } from "./tax.mts";
+    console.log((await import("${DIST}/digest.js")).digest(root));`;
+  const tax = `const cutoff: number = 2026 / 7; export const root = (): number => cutoff;`;
+  const files = { "main.mjs": main, "jobs.mjs": JOBS, "tax.mts": tax };
+  const before = run(write(files));
+  assert.equal(run(write(files, [": number =>", " =>"])), before);
+  assert.notEqual(run(write(files, ["2026", "2025"])), before);
+});
+
 test("values of the process stay out of a digest, in whichever file they are made", () => {
   const other = `
     import { randomBytes, randomUUID } from "node:crypto";

@@ -60,7 +60,7 @@ void test("a timeout names the followers that hold a browser's six connections",
   let open = 0;
   const limited: browser.Fetch = (url, init) =>
     open++ < 6
-      ? (globalThis as unknown as { fetch: browser.Fetch }).fetch(url, init)
+      ? fetch(url, init)
       : new Promise((_, reject) => init.signal.addEventListener("abort", () => reject(new Error("aborted"))));
   const crowded = new browser.Client({ url: setting("NODE_HTTP"), fetch: limited });
   const ending = new AbortController();
