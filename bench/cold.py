@@ -1,6 +1,6 @@
 """Ten million entities, of which the node's memory holds a tenth, beside PostgreSQL with the same rows.
 
-BENCH_ENTITIES and BENCH_EVENTS change the size. Both stores are generated in bulk, which takes minutes and 20 GB, so
+BENCH_ENTITIES and BENCH_EVENTS change the size. Both stores are generated in bulk, which takes minutes and 10 GB, so
 all rounds run directly after each other.
 """
 import contextlib
@@ -15,12 +15,12 @@ from typing import Any
 
 import size
 from machine import Watch
-from node import BUILD, Absent, Node, json_lines
-from peers.postgres import Postgres, missing as postgres_missing
+from node import BUILD, Node, json_lines
+from peers.postgres import Postgres
 
 ENTITIES = int(os.environ.get("BENCH_ENTITIES", 10_000_000))
-EVENTS = int(os.environ.get("BENCH_EVENTS", 20))
-ACCOUNT_BYTES = 1000  # in memory, with so many events
+EVENTS = int(os.environ.get("BENCH_EVENTS", 10))
+ACCOUNT_BYTES = 750  # in memory, with 10 events
 EVENT_BYTES = 8  # the payload of a small deposit
 CHECKPOINT_COMMANDS = (256 << 20) // 100  # The record of such a deposit takes at least 100 bytes of the journal.
 GENERATED = ("--prefix", "acc-")
@@ -89,8 +89,6 @@ def _round(node: Node, warm: Node, postgres: Postgres, seconds: float) -> dict[s
 
 
 def rounds(folder: str, build: str, count: int, seconds: float) -> list[dict[str, float]]:
-    if postgres_missing():
-        raise Absent(f"PostgreSQL: not installed, apt-get install {postgres_missing()}")
     data = os.path.join(folder, "troupe")
     os.mkdir(folder)
     with contextlib.ExitStack() as stack:

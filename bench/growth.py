@@ -18,36 +18,32 @@ def _median(runs: Runs, probe: str, field: str | Callable[[Result], float]) -> f
                                    for result in runs[probe].values()))
 
 
-def _entities(runs: Runs) -> list[Series]:
+def _entities(runs: Runs) -> str:
     ours = [(count, _median(runs, "size.many", field))
             for count, field in ((1e4, "few"), (1e5, "some"), (1e6, "many"))]
     theirs = [(1e4, _median(runs, "postgres.many64", "value")), (1e7, _median(runs, "size.cold", "postgres"))]
-    return [Series("Troupe, all in memory", ours, 0),
-            Series("Troupe, memory for a tenth", [(1e7, _median(runs, "size.cold", "value"))], 2),
-            Series("PostgreSQL", theirs, 1, THEIRS)]
+    return chart("Commands/s of one node", "entities", [
+        Series("Troupe, all in memory", ours, 0),
+        Series("Troupe, memory for a tenth", [(1e7, _median(runs, "size.cold", "value"))], 2),
+        Series("PostgreSQL", theirs, 1, THEIRS)], False)
 
 
-def _nodes(runs: Runs) -> list[Series]:
+def _nodes(runs: Runs) -> str:
     counts = (3, *MEASURED_NODES)
-    return [Series("Troupe", [(nodes, nodes * 1e6 / _cost_us(runs, nodes)) for nodes in counts], 0),
-            Series("perfect scaling", [(nodes, nodes * 1e6 / _cost_us(runs, 3)) for nodes in counts], 1, THEIRS)]
+    return chart("Commands/s with one core for each node, from CPU time", "nodes", [
+        Series("Troupe", [(nodes, nodes * 1e6 / _cost_us(runs, nodes)) for nodes in counts], 0),
+        Series("perfect scaling", [(nodes, nodes * 1e6 / _cost_us(runs, 3)) for nodes in counts], 1, THEIRS)], False)
 
 
-def _restart(runs: Runs) -> list[Series]:
+def _restart(runs: Runs) -> str:
     def course(how: str) -> list[tuple[float, float]]:
         rounds = [result[f"{how}_seconds"] for result in runs["size.started"].values()]
         return [(second, statistics.median(rates)) for second, rates in enumerate(zip(*rounds), 1)]
 
     before = _median(runs, "size.started", "killed_before")
-    return [Series("after kill -9", course("killed"), 0), Series("after a clean stop", course("stopped"), 2),
-            Series("before the kill", [(second, before) for second, _ in course("killed")], 1, THEIRS)]
-
-
-def plots(runs: Runs) -> dict[str, str]:
-    """Returns the SVG of each plot, by its file name."""
-    return {"entities.svg": chart("Commands/s of one node", "entities", _entities(runs), False),
-            "nodes.svg": chart("Commands/s with one core for each node, from CPU time", "nodes", _nodes(runs), False),
-            "restart.svg": chart("Commands/s in each second after a start", "seconds", _restart(runs), False)}
+    return chart("Commands/s in each second after a start", "seconds", [
+        Series("after kill -9", course("killed"), 0), Series("after a clean stop", course("stopped"), 2),
+        Series("before the kill", [(second, before) for second, _ in course("killed")], 1, THEIRS)], False)
 
 
 def _rounded(value: float) -> str:
@@ -72,13 +68,22 @@ def _cost_us(runs: Runs, nodes: int) -> float:
     return 1e6 / _median(runs, f"scale.{MEASURED_NODES[0]}", "base") / efficiency
 
 
-def model(runs: Runs) -> list[Table]:
-    cores, nodes = (8, 16, 32, 64), (3, *MEASURED_NODES, 48, 64)
+def cores_model(runs: Runs) -> Table:
+    cores = (8, 16, 32, 64)
     serial_us = _median(runs, "threads.10000", "value")
     large_us = max(serial_us, _median(runs, SUSTAINED, lambda result: result["threads"][0]["ps-writer"]))
-    return [[["one node", "CPU of a command", "of the busiest single thread", *(f"{n} cores" for n in cores)],
-             _by_cores(runs, "rpc.many256", "commands/s of 128 bytes", serial_us, cores),
-             _by_cores(runs, SUSTAINED, "commands/s of 900 bytes", large_us, cores)],
-            [["a cluster", *(f"{n} nodes" for n in nodes)],
-             ["CPU of a command, all nodes", *(f"{_cost_us(runs, n):.0f} us" for n in nodes)],
-             ["commands/s with one core each", *(_rounded(n * 1e6 / _cost_us(runs, n)) for n in nodes)]]]
+    return [["one node", "CPU of a command", "of the busiest single thread", *(f"{n} cores" for n in cores)],
+            _by_cores(runs, "rpc.many256", "commands/s of 128 bytes", serial_us, cores),
+            _by_cores(runs, SUSTAINED, "commands/s of 900 bytes", large_us, cores)]
+
+
+def nodes_model(runs: Runs) -> Table:
+    nodes = (3, *MEASURED_NODES, 48, 64)
+    return [["a cluster", *(f"{n} nodes" for n in nodes)],
+            ["CPU of a command, all nodes", *(f"{_cost_us(runs, n):.0f} us" for n in nodes)],
+            ["commands/s with one core each", *(_rounded(n * 1e6 / _cost_us(runs, n)) for n in nodes)]]
+
+
+# Each plot and each model is made from the run of one group, whose name is its key.
+PLOTS = {"size": ("entities.svg", _entities), "restart": ("restart.svg", _restart), "scale": ("nodes.svg", _nodes)}
+MODELS = {"sustained": cores_model, "scale": nodes_model}

@@ -9,14 +9,13 @@ from collections.abc import Callable
 
 from node import Node
 from peers.pekko import FLAT, JVM
-from peers.wrk import Figures, need
+from peers.wrk import Figures
 
 CLASSES = "build/bench/java"
 
 
 @functools.cache
 def _compile() -> None:
-    need("the Java package", javac="default-jdk-headless", mvn="maven")
     subprocess.run(["make", "-s", "java"], check=True)
     subprocess.run(["javac", "-cp", "build/java/lib/*", "-processor", "io.troupe.processor.TroupeProcessor", "-d",
                     CLASSES, "sdk/java/examples/Account.java", *glob.glob("bench/java/*.java")], check=True)

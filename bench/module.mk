@@ -45,11 +45,9 @@ tools: $(B)/bench/account.so
 
 -include bench/thesis/module.mk
 
-# BENCH_ROUNDS=3  BENCH_ONLY=row[,row]: rows whose name contains one of the words
-# BENCH_DIR=/var/tmp: where the stores are put; it must be on the disk that is meant
-# BENCH_BEFORE=COMMIT, or a tree that is built: rows of nodes beside that build
-# BENCH_SECONDS=2 of a run  BENCH_WAIT=0  BENCH_LIMIT=14400  BENCH_THREADS=1  PEKKO_WARM=600: see bench/run.py
+# BENCH=NAME: a group of bench/groups.py. bench/run.py lists the other variables.
 bench:
+	$(Q)$(PYTHON) bench/run.py --check
 	$(Q)$(MAKE) --no-print-directory --silent V=release all typescript $(BENCHES:%=build/release/%) \
 	  build/release/bench/account.so build/release/tests/chaos/load
 	$(Q)$(PYTHON) bench/run.py

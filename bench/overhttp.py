@@ -6,7 +6,7 @@ import sys
 from typing import Callable
 
 from node import Node
-from peers.wrk import ENTITIES, Deposits, Figures, need
+from peers.wrk import ENTITIES, Deposits, Figures
 
 sys.path.append("tests/client")
 import troupe_client as wire  # noqa: E402
@@ -14,7 +14,6 @@ import troupe_client as wire  # noqa: E402
 
 def floor(build: str, callers: int, seconds: float) -> Figures:
     """Sends the same requests to a server that parses nothing and responds with a constant."""
-    need("HTTP", wrk="wrk")
     with subprocess.Popen([f"{build}/bench/floor", "http"], stdout=subprocess.PIPE) as server:
         try:
             assert server.stdout
@@ -30,7 +29,6 @@ class OverHttp:
     def __init__(self, node: Node, token: str | None = None, ca: str | None = None) -> None:
         self.node, self.token, self.ca = node, token, ca
         try:
-            need("HTTP", wrk="wrk")
             url = re.findall(r"https?://127\.0\.0\.1:\d+", self.node.says())[0]
             self.deposits = Deposits("http", f"{url}/v1/account", lambda: self._total(wire.query, "Balance"),
                                      server_us=self.node.process.pid)

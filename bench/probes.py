@@ -29,9 +29,10 @@ from node import BUILD, Absent, Node, json_lines
 from overhttp import OverHttp, floor as http_floor
 from peers.durable import Dbos, Temporal
 from peers.pekko import Pekko
-from peers.postgres import Postgres, missing as postgres_missing
-from peers.redis import Redis, missing as redis_missing
+from peers.postgres import Postgres
+from peers.redis import Redis
 from restate import Restate, RestateSagas
+from rows import IDS
 from secured import JwtPair, Pair
 
 SECONDS = float(os.environ.get("BENCH_SECONDS", "2"))
@@ -50,7 +51,6 @@ class Probes:
         """before: the build that probes such as "before.rpc.many256" measure, with its own client."""
         self.seconds, self.build, self.before = seconds, build, before
         self.folder = tempfile.mkdtemp(prefix="troupe-bench.", dir=os.environ.get("BENCH_DIR", "/var/tmp"))
-        os.chmod(self.folder, 0o755)  # PostgreSQL runs as somebody else when we are root.
         self._servers = {}
         self._rates = {}
         self._saga_rates: dict[str, float] = {}
@@ -85,18 +85,11 @@ class Probes:
         return self._servers[name]
 
     def _before(self, rest: str) -> dict[str, float]:
-        if not self.before:
-            raise Absent("no build to compare with: make bench BENCH_BEFORE=COMMIT")
         return self._server("before", lambda: Probes(self.seconds, self.before)).run(rest)
 
     # ---- durable commands ----
     def _redis(self, rest):
-        def make():
-            if redis_missing():
-                raise Absent(f"Redis: not installed, apt-get install {redis_missing()}")
-            return Redis(self.folder)
-
-        server = self._server("redis", make)
+        server = self._server("redis", lambda: Redis(self.folder))
         hot, connections = rest.startswith("hot"), int(rest.lstrip("manyhot"))
         # As many commands as take the time, going by the run before; the first one is a short try.
         if rest not in self._rates:
@@ -106,12 +99,7 @@ class Probes:
         return result
 
     def _postgres(self, rest):
-        def make():
-            if postgres_missing():
-                raise Absent(f"PostgreSQL: not installed, apt-get install {postgres_missing()}")
-            return Postgres(self.folder)
-
-        server, seconds = self._server("postgres", make), max(2, round(self.seconds))
+        server, seconds = self._server("postgres", lambda: Postgres(self.folder)), max(2, round(self.seconds))
         if rest.startswith("transfers"):
             return server.transfer(int(rest.removeprefix("transfers")), seconds)
         return server.run(int(rest.lstrip("many")), seconds)
@@ -120,8 +108,7 @@ class Probes:
         return self._server(name, lambda: Node(os.path.join(self.folder, name), *extra, build=self.build))
 
     def _rpc(self, rest):
-        # What is compared with another build has nodes of its own: both have the same history.
-        node = self._node_of("compared" if rest == "many256" else "node")
+        node = self._node_of("node")
         callers = {"one": 1}.get(rest) or int(rest.lstrip("manyhotforeign"))
         return self._call(node.url, [node.process.pid], "--callers", callers, "--server", node.process.pid,
                           "--entities", 1 if rest.startswith("hot") else 10000,
@@ -147,12 +134,12 @@ class Probes:
         if rest == "cold":
             return several(cold.rounds(data, self.build, ROUNDS, 5 * self.seconds))
         if rest == "ids":
-            return several(size.started(data, self.build, 60_000_000, ROUNDS))
+            return several(size.started(data, self.build, IDS, ROUNDS))
         if rest == "python":
             return several(worker_states.cold(data, self.build, ROUNDS, 2 * self.seconds))
         if rest == "started":
             return size.started(data, self.build)[0]
-        return size.many(data, self.build, 3 * self.seconds)
+        return several(size.many(data, self.build, ROUNDS, 3 * self.seconds))
 
     def _sustained(self, rest: str) -> dict[str, Any]:
         return sustained.measure(os.path.join(self.folder, "sustained"), self.build, int(rest), 900)
@@ -201,7 +188,7 @@ class Probes:
         if kind == "more":
             return worker_states.more(os.path.join(self.folder, kind), self.build)
         if not callers:
-            return {"memory": workers.memory, "wake": workers.wake}[kind](os.path.join(self.folder, kind))
+            return {"memory": workers.memory, "wake": workers.wake}[kind](os.path.join(self.folder, kind), self.build)
         if callers == "1":
             return workers.latency(self._served(kind), self._served("module"), self.seconds)
         return self._served(kind).run(int(callers), self.seconds)
@@ -255,7 +242,7 @@ class Probes:
         """3.256, 1.16: so many nodes, so many callers. quota3.1024: each node has that share of a core."""
         what, _, callers = rest.partition(".")
         quota, nodes = what.startswith("quota"), int(what.lstrip("quota"))
-        name = "compared3" if rest == "3.256" else f"nodes{nodes}"
+        name = f"nodes{nodes}"
         cluster = self._server(name, lambda: Cluster(os.path.join(self.folder, name), *QUICK, build=self.build))
         cluster.of(nodes)
         # One caller would open that many for half a minute.

@@ -25,7 +25,7 @@ from typing import Any
 
 from node import Absent
 from peers import closed_loop
-from peers.wrk import ENTITIES, Deposits, Figures, need
+from peers.wrk import ENTITIES, Deposits, Figures
 
 SOURCE = "bench/peers/restate"
 INSTALLED = "build/bench/restate"
@@ -34,7 +34,6 @@ INGRESS, ADMIN = 8080, 9070
 
 def install() -> str:
     """The path of the server. Install scripts stay off: the only one reports the installation."""
-    need("Restate", npm="npm", wrk="wrk")
     shutil.copytree(SOURCE, INSTALLED, dirs_exist_ok=True)
     wanted, had = f"{INSTALLED}/package.json", f"{INSTALLED}/installed.json"
     if not (os.path.exists(had) and filecmp.cmp(wanted, had)):

@@ -2,11 +2,12 @@
 
 A row compares one value of ours with one of a peer, measured in the same round: `ratio` is ours / peer
 and must reach `least` (or stay below `most`). Without a peer the value itself is held against them.
-A figure is (probe, field) of probes.py. Lines of the same name make one row of the page.
+A figure is (probe, field) of probes.py. Lines of the same name make one row of the page, and groups.py
+says which rows are measured together.
 """
 
 SUSTAINED = "sustained.120"
-ON_REQUEST = ("workers.pydantic",)  # needs a library that `make interop` installs
+IDS = 30_000_000  # The commands before the rows size.ids. Sending them takes ten of the group's 15 minutes.
 
 
 class Row:
@@ -39,11 +40,6 @@ class Row:
         return figure / self.most
 
 
-def _before(name: str, ours: tuple[str, str], unit: str, **bounds: float) -> Row:
-    """The same figure of another build; only in runs that have one."""
-    return Row(name, "", ours, ("before." + ours[0], ours[1]), unit=unit, peer_name="before", **bounds)
-
-
 def _idle() -> list[Row]:
     return [Row("idle.cpu", "CPU of an idle node, of one core", ("node.idle", "value"), most=0.1, unit="%")]
 
@@ -57,7 +53,6 @@ def _commands():
     many = ("rpc.many256", "many")
     return [
         *row("many", "256 callers, 10,000 entities", "many256",
-             ("before.rpc.many256", "before", 1.4),
              ("redis.many64", "redis, 64 conn.", 7), ("redis.many256", "redis, 256 conn.", 3.5),
              ("postgres.many64", "postgresql, 64 conn.", 8)),
         *row("hot", "256 callers, one entity", "hot256",
@@ -66,7 +61,6 @@ def _commands():
         *row("foreign", "plain nng client, 64 contexts", "foreign64",
              ("redis.many64", "redis, 64 conn.", 1.4)),
         Row("rpc.cpu.server", "server CPU per command", (many[0], "server_us"), most=8, unit="us"),
-        _before("rpc.cpu.server", (many[0], "server_us"), "us", most=0.7),
         Row("rpc.cpu.client", "client CPU per command", (many[0], "client_us"), most=1, unit="us"),
         Row("rpc.one", "one caller, p50", ("rpc.one", "p50_us"),
             [("floor.sync", "p50_us"), ("floor.echo", "p50_us")], most=1.2, unit="us",
@@ -118,8 +112,7 @@ def _size() -> list[Row]:
 
     def start(name: str, text: str, probe: str, how: str, least: float) -> list[Row]:
         return [row(name, text, probe, how, f"{how}_before", "before it", least),
-                Row(f"{name}.ready", "until that node is ready", (probe, f"{how}_ready_s"), unit="s"),
-                _before(f"{name}.ready", (probe, f"{how}_ready_s"), "s")]
+                Row(f"{name}.ready", "until that node is ready", (probe, f"{how}_ready_s"), unit="s")]
 
     return [
         row("size.many", "1,000,000 entities", "size.many", "many", "few", "10,000 entities", 0.9),
@@ -130,7 +123,7 @@ def _size() -> list[Row]:
         *start("size.killed", "the first 8 s after kill -9", "size.started", "killed", 0.8),
         Row("size.killed.lookups", "command ids looked up on disk", ("size.started", "killed_lookups"), most=500),
         *start("size.stopped", "the first 8 s after a clean stop", "size.started", "stopped", 0.9),
-        *start("size.ids.killed", "kill -9 after 60,000,000 commands", "size.ids", "killed", 0.8),
+        *start("size.ids.killed", f"kill -9 after {IDS:,} commands", "size.ids", "killed", 0.8),
         *start("size.ids.stopped", "a clean stop after as many", "size.ids", "stopped", 0.9),
         row("sustained", "900 bytes for 2 minutes, slowest 5 s", SUSTAINED, "slowest", "mean", "the mean", 0.85),
         Row("sustained.written", "bytes written / records", (SUSTAINED, "written"), most=1.8, unit="x"),
@@ -244,12 +237,10 @@ def _clusters():
 
     return [
         Row("cluster.many", "3 nodes, 256 callers", (three, "value"), least=40000, unit="cmd/s"),
-        _before("cluster.many", (three, "value"), "cmd/s", least=1.6),
         against("many", "", "value", "cmd/s", least=0.55),
         against("many.p50", "3 nodes, 256 callers, p50", "p50_us", "us"),
         against("many.p99", "3 nodes, 256 callers, p99", "p99_us", "us"),
         against("cpu", "CPU of all nodes per command", "nodes_us", "us"),
-        _before("cluster.cpu", (three, "nodes_us"), "us", most=0.65),
         against("cpu.busiest", "CPU of the busiest node", "busiest_us", "us"),
         Row("cluster.cpu.client", "client CPU per command", (three, "client_us"), unit="us"),
         Row("cluster.grow", "3 nodes of 0.4 cores each", ("cluster.quota3.1024", "value"),
@@ -296,13 +287,11 @@ def _workers() -> list[Row]:
                      peer_name=name)
                  for peer, name, aim in (("workers.module.256", "module in the node", least),
                                          ("restate.256", "restate", 5))]
-        rows.append(_before(f"workers.{kind}", ours, "cmd/s", least=0.95))
         rows.append(Row(f"workers.{kind}.cpu", "worker CPU per command", (ours[0], "worker_us"), unit="us"))
     rows += [Row("workers.java", "256 callers, a Java worker", ("workers.java.256", "value"),
                  ("workers.module.256", "value"), least=0.7, unit="cmd/s", peer_name="module in the node"),
              Row("workers.java.own", "the callers in that JVM too", ("workers.teller", "value"),
                  ("pekko.asked", "value"), least=5, unit="cmd/s", peer_name="pekko")]
-    rows.append(_before("workers.python.cpu", ("workers.python.256", "worker_us"), "us", most=0.7))
     rows.append(Row("workers.pydantic", "256 callers, a CPython worker with Pydantic models",
                     ("workers.pydantic.256", "value"), ("workers.python.256", "value"), least=0.75, unit="cmd/s",
                     peer_name="data classes"))
@@ -346,8 +335,8 @@ ROWS = _idle() + _commands() + _together() + _http() + _http_batch() + _workers(
     _storage() + _replication() + _clusters() + _scale() + _hosts() + _membership() + _safety() + _schedules()
 
 
-def chosen(words, before=False):
-    """Rows whose name contains one of the words; all but ON_REQUEST for no words.
-    before: there is a build to compare with."""
-    return [row for row in ROWS if (any(word in row.name for word in words) if words else row.name not in ON_REQUEST)
-            and (before or row.peer_name != "before")]
+def beside_before(rows: list[Row]) -> list[Row]:
+    """Returns each row once, with the same figure of another build in place of its peers."""
+    first = {row.name: row for row in reversed(rows)}
+    return [Row(row.name, row.text, row.ours, ("before." + row.ours[0], row.ours[1]), unit=row.unit, peer_name="before")
+            for row in rows if row is first[row.name]]

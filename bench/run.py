@@ -1,36 +1,45 @@
 #!/usr/bin/env python3
-"""make bench: every figure of ours beside the same work of a peer, in rounds, with the load shown.
+"""make bench: measures a group of rows beside their peers, in rounds, and rewrites that group in docs/benchmarks.md.
 
-A round measures all of ours and all of the peers' once, next to each other; a row shows the median of
-the rounds, its ratio is the median of the rounds' own ratios. BENCH_ROUNDS=3 BENCH_ONLY=row,row
-BENCH_SECONDS=2 (of each run) BENCH_LIMIT=14400 (of everything, seconds) BENCH_DIR=/var/tmp
-BENCH_WAIT=0 (seconds to wait before each run until others use less than a tenth of the machine).
-BENCH_THREADS=1 shows what each thread spends on a command. PEKKO_WARM=600 (seconds of warming up, at most).
-SAGA_ORDERS=30000 (in each round of the rows `saga`).
-BENCH_BEFORE=a commit or a built tree: rows of nodes are measured on that build too, right after ours.
-BENCH_RESUME=1 keeps the measurements of the last run, even a killed one, and makes only those that it lacks.
-Only a run that has measured all rows at their usual size writes into docs/benchmarks.md and the README.
+A round measures Troupe and the peers once, next to each other. A row shows the median of the rounds, and its ratio is
+the median of the rounds' own ratios. build/bench.json gets every single measurement.
+
+  BENCH=readme         the group; an unknown name lists them
+  BENCH_ROUNDS=3       with fewer, no page is written
+  BENCH_SECONDS=2      of each run
+  BENCH_DIR=/var/tmp   where the stores go; it must be on the disk that is meant
+  BENCH_THREADS=1      shows what each thread spends on a command
+  PEKKO_WARM=500       the most seconds that Pekko gets to warm up
+
+With any of these, no page is written:
+
+  BENCH_ONLY=a,b       in place of a group, the rows whose names contain one of the words
+  BENCH_BEFORE=TREE    a built tree or a commit, which takes the place of the peers. Many short rounds tell two builds
+                       apart best: BENCH_ONLY=rpc.many BENCH_ROUNDS=40 BENCH_SECONDS=0.5
+  BENCH_ENTITIES, BENCH_EVENTS, JOIN_..., SAGA_ORDERS   other sizes; see cold.py, join.py and saga.py
 """
 
 import json
 import os
-import platform
 import shlex
 import statistics
 import subprocess
 import sys
 import time
+from collections.abc import Mapping
 
 import before
+import groups
 import page
 from machine import CORES, Watch, filesystem, processor
-from node import Absent, end_cleanly
+from node import BUILD, Absent, end_cleanly
+from peers.packages import versions
 from probes import ROUNDS, Probes
-from rows import chosen
+from rows import Row, beside_before
 
-LIMIT = float(os.environ.get("BENCH_LIMIT", "14400"))
-WAIT = float(os.environ.get("BENCH_WAIT", "0"))
+RESULTS = "build/bench.json"
 NOISY = 0.15  # of the cores used by others: nothing can be concluded from such a run
+UNPUBLISHED = ("BENCH_ONLY", "BENCH_BEFORE", "BENCH_ENTITIES", "BENCH_EVENTS", "JOIN_", "SAGA_")  # prefixes
 
 
 def note(text):
@@ -41,17 +50,7 @@ class Runs:
     """What the probes gave: results[probe][round] = {field: number, "others": .., "load": ..}."""
 
     def __init__(self, folder):
-        self.folder, self.results, self.problems, self.skipped = folder, {}, {}, 0
-
-    def resume(self) -> None:
-        with open(page.RESULTS, encoding="utf-8") as file:
-            last = json.load(file)
-        if last["partial"]:
-            sys.exit("BENCH_RESUME: the last run was not one of all rows at their usual size")
-        if last.get("processor") != processor():
-            sys.exit(f"BENCH_RESUME: the last run was not made on this kind of processor, {processor()}")
-        self.results = {probe: {int(number): result for number, result in rounds.items()}
-                        for probe, rounds in last["runs"].items()}
+        self.folder, self.results, self.problems = folder, {}, {}
 
     def measure(self, probes, probe, number):
         with Watch() as watch:
@@ -98,18 +97,8 @@ def await_rest() -> None:
             return
 
 
-def await_quiet():
-    """Until others use less than a tenth of the cores, at most WAIT seconds."""
-    deadline = time.monotonic() + WAIT
-    while time.monotonic() < deadline:
-        with Watch() as watch:
-            time.sleep(0.7)
-        if watch.others < 0.1:
-            return
-
-
 def judge(row, runs):
-    """One line of the table as a dictionary; per_sync: ours for one fdatasync append of the round."""
+    """One line of the table as a dictionary."""
     ours, peer = runs.series(row.ours), runs.series(row.peer) if row.peer else {}
     line = {"row": row.name, "text": row.text, "peer_name": row.peer_name, "aim": row.aim(),
             "unit": row.unit, "others": runs.others(row)}
@@ -124,9 +113,6 @@ def judge(row, runs):
     if row.peer:
         line["ratio"] = figure = statistics.median(both)
         line["ratio_low"], line["ratio_high"] = min(both), max(both)
-    syncs = runs.series(("floor.sync", "value"))
-    if row.unit == "cmd/s" and any(syncs.get(n) for n in ours):
-        line["per_sync"] = statistics.median(ours[n] / syncs[n] for n in ours if syncs.get(n))
     reached = row.reached(figure)
     if reached is None:
         return dict(line, verdict="")
@@ -145,7 +131,7 @@ def table(lines):
         name = "" if line["row"] == last else line["row"]
         text = "" if line["row"] == last else line["text"]
         last = line["row"]
-        ratio = f"{line['ratio']:.2f}x" if "ratio" in line else ""
+        ratio = f"{line['ratio']:.3f}x" if "ratio" in line else ""
         span = f"{line['ratio_low']:.2f}-{line['ratio_high']:.2f}" if "ratio" in line else ""
         print(f"{name:20} {text:35} {page.number(line.get('ours')):>11}"
               f" {page.number(line.get('peer')):>11} {line['unit']:8} {line['peer_name']:20} {ratio:>7}"
@@ -158,21 +144,24 @@ def score(lines: list[page.Line]) -> str:
            f" {sum(line['aim'] != '-' and 'reached' not in line for line in lines)} not measured"
 
 
-def method(lines: list[page.Line], runs: Runs) -> str:
-    """Returns the command that repeats this run, and a description of the machine."""
-    given = {name: os.environ.get(name)
-             for name in ("BENCH_ONLY", "BENCH_ROUNDS", "BENCH_SECONDS", "PEKKO_WARM", "SAGA_ORDERS")}
-    command = "make bench" + "".join(f" {name}={shlex.quote(value)}" for name, value in given.items() if value)
+def method(group: groups.Group, lines: list[page.Line], runs: Runs) -> str:
+    """Returns the command that repeats this run, the versions, and a description of the machine."""
+    given = ("BENCH_ONLY", "BENCH_BEFORE", "BENCH_ROUNDS", "BENCH_SECONDS", "PEKKO_WARM")
+    command = page.command(group) + "".join(f" {name}={shlex.quote(os.environ[name])}"
+                                            for name in given if os.environ.get(name))
+    ours = subprocess.check_output([f"{BUILD}/cmd/trouped/trouped", "--version"], text=True).split()[1]
+    peers = {line["peer_name"].split(",")[0] for line in lines}
+    if peers & {"pekko", "dbos"}:  # Both keep their data there.
+        peers.add("postgresql")
+    programs = ", ".join([f"Troupe {ours}", *(text for peer, text in versions().items() if peer in peers)])
     rounds = max(map(len, runs.results.values()), default=0)
-    cold = any(result.get("cold") for results in runs.results.values() for result in results.values())
-    return f"`{command}`: {CORES} cores ({processor()}) for servers and clients, of which other programs" \
+    return f"`{command}`: {programs}; {CORES} cores ({processor()}) for servers and clients, of which other programs" \
            f" used at most {max(line['others'] for line in lines):.0%}; medians of {rounds}" \
-           f" round{'s' * (rounds != 1)}, stores on {filesystem(runs.folder)}" + \
-           "; Pekko had not finished warming up" * cold
+           f" round{'s' * (rounds != 1)}, stores on {filesystem(runs.folder)}"
 
 
-def machine_text(runs):
-    """What the figures are of: sentences for the foot of the table, here and on the page."""
+def floors(runs):
+    """Returns the speed of the disk and of loopback, for the foot of the table."""
     texts = []
     for probe, text in (("floor.sync", "fdatasync of a 256-byte append"), ("floor.echo", "nng round trip")):
         series = runs.series((probe, "value"))
@@ -187,64 +176,28 @@ def warn(lines, runs):
     noisy = sum(line.get("noisy", False) for line in lines)
     if noisy:
         print(f"{noisy} rows are noisy: others used more than {NOISY:.0%} of the cores meanwhile,"
-              " measure these again (BENCH_WAIT=30, BENCH_ONLY=row)")
-    if runs.skipped:
-        print(f"no time was left for {runs.skipped} runs (BENCH_LIMIT={LIMIT:.0f} seconds in all)")
+              " measure again on an idle machine")
     for reason in sorted(set(runs.problems.values())):
         print(f"missing: {reason}")
 
 
-def plan(rows):
-    """Probes in the order of the rows, each once; the disk's own speed before the commands."""
-    order = []
-    for row in rows:
-        durable = row.name.startswith(("rpc.", "together.", "http.", "cluster.", "workers.", "safe."))
-        floor = ["floor.sync"] if durable else []
-        for probe in floor + row.probes():
-            if probe not in order:
-                order.append(probe)
-    return order
+def plan(rows: list[Row], more: tuple[str, ...] = ()) -> list[str]:
+    """Returns the probes in the order of the rows, each once."""
+    return list(dict.fromkeys([*(probe for row in rows for probe in row.probes()), *more]))
 
 
-def save(run: dict[str, object]) -> None:
-    os.makedirs(os.path.dirname(page.RESULTS), exist_ok=True)
-    with open(page.RESULTS + ".new", "w", encoding="utf-8") as file:
-        json.dump({"processor": processor(), **run}, file, indent=1)
-    os.replace(file.name, page.RESULTS)
-
-
-def main():
-    if sys.argv[1:]:
-        sys.exit("bench/run.py takes variables, not arguments.\n\n" + __doc__)
-    end_cleanly()
-    words = os.environ.get("BENCH_ONLY", "").replace(",", " ").split()
-    if unknown := [word for word in words if not chosen([word])]:
-        sys.exit(f"no row is called {', '.join(unknown)}")
-    if not words:
-        page.check()
-    other = before.find(os.environ["BENCH_BEFORE"]) if os.environ.get("BENCH_BEFORE") else None
-    rows = chosen(words, before=other is not None)
-    changed = [name for name in os.environ
-               if name in ("BENCH_ENTITIES", "BENCH_EVENTS") or name.startswith(("JOIN_", "SAGA_"))]
+def measure(order: list[str], other: before.Before | None) -> Runs:
     probes = Probes(before=other and other.build)
-    order, runs, start = plan(rows), Runs(probes.folder), time.monotonic()
+    runs = Runs(probes.folder)
     try:
-        if os.environ.get("BENCH_RESUME"):
-            runs.resume()
-        for number_of_round in range(1, ROUNDS + 1):
-            note(f"round {number_of_round} of {ROUNDS}")
+        for number in range(1, ROUNDS + 1):
+            note(f"round {number} of {ROUNDS}")
             probes.new_round()
-            for probe in order:
-                spent = time.monotonic() - start
-                if spent > LIMIT:
-                    runs.skipped += 1
-                    if probe not in runs.results:
-                        runs.problems.setdefault(probe, "no time left")
-                elif probe not in runs.problems and number_of_round not in runs.results.get(probe, {}):
+            # Two builds take turns in going first, so that neither always runs in the other's wake.
+            for probe in reversed(order) if other and number % 2 == 0 else order:
+                if probe not in runs.problems and number not in runs.results.get(probe, {}):
                     await_rest()
-                    await_quiet()
-                    runs.measure(probes, probe, number_of_round)
-                    save({"partial": bool(words or changed), "runs": runs.results, "problems": {"run": "unfinished"}})
+                    runs.measure(probes, probe, number)
                     if probe in runs.problems:
                         note(f"  {probe:24} failed: {runs.problems[probe]}")
     except KeyboardInterrupt:
@@ -252,17 +205,47 @@ def main():
         note("interrupted: the table has what was measured so far")
     finally:
         probes.close()
-    lines = [judge(row, runs) for row in rows]
-    table(lines)
-    print("", score(lines), method(lines, runs), *machine_text(runs), sep="\n")
+    return runs
+
+
+def why_unpublished(environment: Mapping[str, str], rounds: int, problems: Mapping[str, str]) -> str:
+    """Returns the reason why a run must not be written into the pages, or an empty string."""
+    if given := sorted(name for name, value in environment.items() if value and name.startswith(UNPUBLISHED)):
+        return f"{given[0]} is set"
+    if problems:
+        return "the run is incomplete"
+    return "it takes at least 3 rounds" if rounds < 3 else ""
+
+
+def main() -> None:
+    if sys.argv[1:] not in ([], ["--check"]):  # With --check, make has the variables checked before it builds.
+        sys.exit("bench/run.py takes variables, not arguments.\n\n" + __doc__)
+    end_cleanly()
+    group = groups.named(os.environ.get("BENCH") or groups.DEFAULT)
+    words = os.environ.get("BENCH_ONLY", "").replace(",", " ").split()
+    rows = groups.matching(words) if words else group.rows()
+    page.check(group)
+    other = before.find(os.environ["BENCH_BEFORE"]) if os.environ.get("BENCH_BEFORE") else None
+    if sys.argv[1:]:
+        return
     if other:
-        print(f"before: {other.name}")
+        rows = beside_before(rows)
+    start = time.monotonic()
+    runs = measure(plan(rows) if words or other else ["floor.sync", *plan(rows, group.probes)], other)
+    lines = [judge(row, runs) for row in rows]
+    with open(RESULTS, "w", encoding="utf-8") as file:
+        json.dump({"rows": lines, "runs": runs.results, "problems": runs.problems}, file, indent=1)
+    table(lines)
+    how = method(group, lines, runs)
+    print("", f"before: {other.name}" if other else score(lines), how, *floors(runs),
+          f"took {(time.monotonic() - start) / 60:.1f} minutes", sep="\n")
     warn(lines, runs)
-    run = {"machine": {"cores": CORES, "kernel": platform.release()}, "rounds": ROUNDS,
-           "seconds": time.monotonic() - start, "rows": lines, "runs": runs.results, "problems": runs.problems,
-           "partial": bool(words or runs.skipped or changed), "notes": [method(lines, runs), *machine_text(runs)]}
-    save(run)
-    print(page.publish(run))
+    if why := why_unpublished(os.environ, ROUNDS, runs.problems):
+        print(f"{page.PAGE} is unchanged: {why}")
+    else:
+        page.publish(group, lines, runs.results, how, floors(runs))
+        print(f"{page.PAGE} has these figures now")
+    sys.exit(1 if runs.problems else 0)
 
 
 if __name__ == "__main__":

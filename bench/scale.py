@@ -17,7 +17,6 @@ from collections import Counter
 
 from cluster import INDEX_SECONDS, Cluster, Spent, split
 from node import BUILD, Node
-from peers.wrk import need
 
 SHARDS = 64
 CALLERS = 85  # for each node
@@ -90,7 +89,5 @@ def _cost(data: str, build: str, sizes: list[int], seconds: int, load: str) -> f
 
 def efficiency(data: str, build: str, nodes: int, seconds: int, load: str) -> dict[str, float]:
     """Returns commands for each second of the nodes' CPU time: the cluster's as "value", the control's as "base"."""
-    if load == "http":
-        need("HTTP", wrk="wrk")
     return {"value": 1e6 / _cost(data, build, [nodes], seconds, load),
             "base": 1e6 / _cost(data, build, [3] * (nodes // 3), seconds, load)}

@@ -57,13 +57,14 @@ def rate(node: Node, entities: int, seconds: float, *options: str) -> float:
     return load(node, entities, seconds, *options, *DEPOSIT)["perSecond"]
 
 
-def many(data: str, build: str, seconds: float) -> dict[str, float]:
-    """Returns the rate for each number of entities."""
+def many(data: str, build: str, count: int, seconds: float) -> list[dict[str, float]]:
+    """Returns `count` rounds of the rate for each number of entities."""
     with new_node(data, build) as node:
         sizes = {"few": FEW, "some": SOME, "many": MANY}
         for name, entities in sizes.items():
             fill(node, entities, 3, "--prefix", name)
-        return {name: rate(node, entities, seconds, "--prefix", name) for name, entities in sizes.items()}
+        return [{name: rate(node, entities, seconds, "--prefix", name) for name, entities in sizes.items()}
+                for _ in range(count)]
 
 
 def _after_start(node: Node, how: str) -> dict[str, Any]:

@@ -10,7 +10,8 @@ import time
 
 import jvm
 from machine import peak_bytes, resident_bytes, tree_seconds
-from node import BUILD, Absent, Node, json_lines
+from node import BUILD, Node, json_lines
+from peers.packages import pypi
 
 sys.path.append("tests/client")
 import troupe_client as wire  # noqa: E402
@@ -23,13 +24,10 @@ def program(kind: str, build: str) -> list[str]:
     if kind == "java":
         return jvm.command("Account")
     if kind == "pydantic":
-        packages = "build/interop/python-{0}.{1}/lib/python{0}.{1}/site-packages".format(*sys.version_info)
-        if not os.path.isdir(packages + "/pydantic"):
-            raise Absent("no Pydantic: `tests/interop/python_types.py -k {}_{}` installs it".format(*sys.version_info))
-        path = f"{build}/bench/account_pydantic.py"
+        python, path = pypi("pydantic"), "build/bench/account_pydantic.py"
         subprocess.run([sys.executable, "tests/interop/with_pydantic.py", program("python", build)[1], path],
                        check=True)
-        return ["env", f"PYTHONPATH={build}/../../sdk/python:{packages}", sys.executable, path]
+        return ["env", f"PYTHONPATH={build}/../../sdk/python", python, path]
     return {"c": [f"{build}/cmd/troupe/troupe", "work", "--module", f"{build}/bench/account.so"],
             "node": ["node", f"{build}/../typescript/examples/account.js"],
             "python": [sys.executable, f"{build}/../../sdk/python/examples/account.py"]}[kind]
@@ -94,9 +92,9 @@ def send_all(client: wire.RetryingClient, ids: list[str], name: str, fields: Fig
             raise RuntimeError(f"wrong answers to {name} from {ids[at]} on: {answers[0]}")
 
 
-def memory(data: str, count: int = 100_000, passes: int = 4) -> Figures:
+def memory(data: str, build: str, count: int = 100_000, passes: int = 4) -> Figures:
     """Goes through all entities again and again, with 64 MB for states in the node and in the worker."""
-    served = Served(data, "python", "--memory", "64M").start_worker("--memory-mb", "64")
+    served = Served(data, "python", "--memory", "64M", build=build).start_worker("--memory-mb", "64")
     ids, sizes, entities = [f"account-{i}" for i in range(count)], [], 0
     idle = resident_bytes(served.worker.pid)
     try:
@@ -113,9 +111,9 @@ def memory(data: str, count: int = 100_000, passes: int = 4) -> Figures:
         shutil.rmtree(data)
 
 
-def wake(data: str, events: int = 100_000) -> Figures:
+def wake(data: str, build: str, events: int = 100_000) -> Figures:
     """The first command to an entity with a long history, after node and worker were started anew."""
-    served, took = Served(data, "python").start_worker(), []
+    served, took = Served(data, "python", build=build).start_worker(), []
     try:
         with wire.RetryingClient(served.node.url) as client:
             send_all(client, ["old"], "Open", {}, [0])

@@ -1,7 +1,7 @@
 """The account in Apache Pekko (pekko/Bank.java): one node of a cluster, with its journal in a private PostgreSQL.
 
-PEKKO_WARM=600 is the most seconds of load before anything is measured. The warm-up ends when the rate is flat, and
-the JVM compiles for less than a twentieth of the time.
+The warm-up ends when the rate is flat, and the JVM compiles for less than a twentieth of the time. A JVM that is not
+warm after PEKKO_WARM=500 seconds is not measured. That limit is what the default group leaves of 15 minutes.
 """
 
 import contextlib
@@ -20,13 +20,13 @@ from concurrent.futures import ThreadPoolExecutor
 
 from machine import CORES
 from node import Absent
-from peers.postgres import Postgres, missing as postgres_missing
-from peers.wrk import ENTITIES, Deposits, Figures, need
+from peers.postgres import Postgres
+from peers.wrk import ENTITIES, Deposits, Figures
 
 SOURCE = "bench/peers/pekko"
 INSTALLED = "build/bench/pekko"
 CLASSPATH = f"{INSTALLED}/classes:{SOURCE}:{INSTALLED}/lib/*"
-WARM_SECONDS = float(os.environ.get("PEKKO_WARM", "600"))
+WARM_SECONDS = float(os.environ.get("PEKKO_WARM", "500"))
 FLAT = 1.03  # the rate of 30 s, over that of the 30 s before
 # On two cores the JDK has no common pool unless told so, and starts a thread for each step of a future.
 JVM = ["-Xms2g", "-Xmx2g", "-XX:+UseParallelGC", "-XX:+AlwaysPreTouch",
@@ -48,9 +48,6 @@ def _make(source: str, product: str, *command: str) -> None:
 
 
 def install() -> None:
-    need("Pekko", javac="default-jdk-headless", mvn="maven", wrk="wrk")
-    if postgres_missing():
-        raise Absent(f"Pekko: needs PostgreSQL, apt-get install {postgres_missing()}")
     os.makedirs(INSTALLED, exist_ok=True)
     _make("pom.xml", "lib", "mvn", "-B", "-q", "-f", f"{INSTALLED}/pom.xml", "dependency:copy-dependencies",
           "-DoutputDirectory=lib")
@@ -89,7 +86,7 @@ class Pekko:
                                      server_us=jvm.pid, database_us=self.postgres.process.pid)
             with ThreadPoolExecutor(64) as pool:
                 list(pool.map(self._open, range(64)))
-            self.cold = not self._warm()
+            self._warm()
             self.close = stack.pop_all().close
 
     def _ask(self, *paths: str) -> bytes:
@@ -106,7 +103,7 @@ class Pekko:
     def _open(self, first: int) -> None:
         self._ask(*(f"/account/a{i}/Open" for i in range(first, ENTITIES, 64)))
 
-    def _warm(self) -> bool:
+    def _warm(self) -> None:
         """The JVM compiles what has run often, not long: on a slow start its compilers rest and are not done."""
         began, compiled_ms, rates = time.monotonic(), 0, []
         while time.monotonic() - began < WARM_SECONDS:
@@ -115,14 +112,14 @@ class Pekko:
             print(f"    pekko warms up: {rate:,.0f}/s, {compiled_ms - before} ms of compiling", file=sys.stderr)
             rates.append(rate)
             if len(rates) >= 6 and sum(rates[-3:]) <= FLAT * sum(rates[-6:-3]) and compiled_ms - before < 500:
-                return True
-        return False
+                return
+        raise RuntimeError(f"not warm after {WARM_SECONDS:.0f} s; raise PEKKO_WARM")
 
     def run(self, callers: int, seconds: float) -> Figures:
         result = self.deposits.run(callers, seconds, keys=False)
         events = int(self.postgres.sql("SELECT count(*) FROM event_journal"))
         self.deposits.check("the journal has", events - ENTITIES)
-        return {**result, "cold": self.cold}
+        return result
 
     def ask(self, callers: int, seconds: float) -> Figures:
         """Deposits through Pekko's own client: asks within the JVM. The first 2 s warm that path up."""
@@ -130,4 +127,4 @@ class Pekko:
             result: Figures = json.loads(self._ask(f"/ask/{callers}/{span}"))
             self.deposits.answered += int(result["count"])
         self.deposits.check("the balances add up to", int(self._ask(f"/total/{ENTITIES}")))
-        return {**result, "cold": self.cold}
+        return result

@@ -1,15 +1,13 @@
 """PostgreSQL as a durable event store: a private cluster, a command or a transfer is one function call."""
 
-import glob
 import os
-import pwd
 import re
-import shutil
 import signal
 import subprocess
 import time
 from typing import Any
 
+from peers.packages import conda
 from peers.redis import free_port
 
 ENTITIES = 10000
@@ -75,44 +73,27 @@ SETTINGS = {
 }
 
 
-def _bin():
-    folders = glob.glob("/usr/lib/postgresql/*/bin")
-    return max(folders, key=lambda path: int(path.split("/")[4]), default=None)
-
-
-def missing():
-    folder = _bin()
-    if not folder or not os.path.exists(f"{folder}/initdb"):
-        return "postgresql"
-    if not shutil.which("pgbench") and not os.path.exists(f"{folder}/pgbench"):
-        return "postgresql-contrib"
-    return None
-
-
 class Postgres:
     """Starts with so many entities, each with so many events of `payload` bytes."""
 
     def __init__(self, folder: str, entities: int = ENTITIES, events: int = 0, payload: int = 128) -> None:
-        self.bin = _bin()
+        self.bin = conda("postgresql")
         self.port = free_port()
         self.data = os.path.join(folder, "postgres")
         os.makedirs(self.data, mode=0o700, exist_ok=True)
-        self.user = {}
         self.transfer_script = os.path.join(folder, "transfer.sql")
-        if os.geteuid() == 0:  # The server refuses to run as root.
-            owner = pwd.getpwnam("postgres")
-            os.chown(self.data, owner.pw_uid, owner.pw_gid)
-            self.user = {"user": owner.pw_uid, "group": owner.pw_gid, "extra_groups": []}
+        # The server refuses to run as root. In a user namespace it has another id, and still reads root's files.
+        user = ["unshare", "--map-user=1", "--map-group=1"] if os.geteuid() == 0 else []
         quiet = {"stdin": subprocess.DEVNULL, "stdout": subprocess.DEVNULL,
                  "stderr": subprocess.PIPE, "cwd": "/"}
-        subprocess.run([f"{self.bin}/initdb", "-D", self.data, "-U", "bench", "-A", "trust",
-                        "--no-sync", "--no-locale", "-E", "UTF8"],
-                       check=True, timeout=60, **quiet, **self.user)
+        subprocess.run([*user, f"{self.bin}/initdb", "-D", self.data, "-U", "bench", "-A", "trust",
+                        "--no-sync", "--no-data-checksums", "--no-locale", "-E", "UTF8"],
+                       check=True, timeout=60, **quiet)
         settings = [word for name, value in SETTINGS.items() for word in ("-c", f"{name}={value}")]
         # In the foreground: the CPU of its children is counted below this process.
         self.process = subprocess.Popen(
-            [f"{self.bin}/postgres", "-D", self.data, "-p", str(self.port), *settings],
-            **dict(quiet, stderr=subprocess.DEVNULL), **self.user)
+            [*user, f"{self.bin}/postgres", "-D", self.data, "-p", str(self.port), *settings],
+            **dict(quiet, stderr=subprocess.DEVNULL))
         try:
             self._await()
             self.sql(SCHEMA.format(entities=entities, events=events, payload=payload), timeout=3600)

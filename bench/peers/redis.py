@@ -3,12 +3,11 @@
 import csv
 import io
 import os
-import shutil
 import socket
 import subprocess
 import time
 
-PACKAGES = {"redis-server": "redis-server", "redis-benchmark": "redis-tools"}
+from peers.packages import conda
 
 # State in a hash, the event in the entity's stream, both or neither, one round trip.
 SCRIPT = """
@@ -21,11 +20,6 @@ PAYLOAD = "e" * 128
 ENTITIES = 10000
 
 
-def missing():
-    """Name of the Debian package to install, None when all is there."""
-    return next((pkg for tool, pkg in PACKAGES.items() if not shutil.which(tool)), None)
-
-
 def free_port() -> int:
     """Leaves the port in TIME_WAIT. For a minute the kernel then gives it to no outgoing connection, while a server
     with SO_REUSEADDR can listen on it."""
@@ -36,12 +30,13 @@ def free_port() -> int:
 
 class Redis:
     def __init__(self, folder):
+        self.bin = conda("redis-server")
         self.port = free_port()
         data = os.path.join(folder, "redis")
         os.makedirs(data, exist_ok=True)
         # No rewrite and no RDB file in the middle of a run: both would only slow Redis down.
         self.process = subprocess.Popen(
-            ["redis-server", "--port", str(self.port), "--bind", "127.0.0.1", "--dir", data,
+            [f"{self.bin}/redis-server", "--port", str(self.port), "--bind", "127.0.0.1", "--dir", data,
              "--appendonly", "yes", "--appendfsync", "always", "--no-appendfsync-on-rewrite", "no",
              "--auto-aof-rewrite-percentage", "0", "--save", "", "--daemonize", "no"],
             stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
@@ -81,7 +76,7 @@ class Redis:
         key = "account:hot" if hot else "account:__rand_int__"
         before = int(self.ask("DBSIZE"))
         out = subprocess.run(
-            ["redis-benchmark", "-p", str(self.port), "-c", str(connections), "-n", str(count),
+            [f"{self.bin}/redis-benchmark", "-p", str(self.port), "-c", str(connections), "-n", str(count),
              "-r", str(ENTITIES), "-P", "1", "--csv", "EVALSHA", self.sha, "1", key, PAYLOAD],
             check=True, capture_output=True, text=True, timeout=60).stdout
         row = list(csv.DictReader(io.StringIO(out)))[-1]

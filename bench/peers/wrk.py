@@ -2,22 +2,13 @@
 
 import json
 import os
-import shutil
 import subprocess
 from typing import Callable
 
 from machine import tree_seconds
-from node import Absent
 
 ENTITIES = 10000
 Figures = dict[str, float]
-
-
-def need(peer: str, **packages: str) -> None:
-    """Each program, with the Debian package that has it."""
-    for program, package in packages.items():
-        if not shutil.which(program):
-            raise Absent(f"{peer}: needs {program}, apt-get install {package}")
 
 
 class Deposits:

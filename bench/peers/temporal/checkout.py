@@ -1,4 +1,4 @@
-"""The saga as a Temporal workflow, with its server, its worker and its callers: checkout.py DIRECTORY
+"""The saga as a Temporal workflow, with its server, its worker and its callers: checkout.py SERVER DIRECTORY
 
 The two commands are activities that only count in memory: less work than ours, never more. They are no local
 activities, whose results would not be durable before the next one starts. Workflows and activities start eagerly.
@@ -82,13 +82,13 @@ async def work(server: "subprocess.Popen[bytes]") -> None:
         await asyncio.to_thread(closed_loop.serve, measure)
 
 
-def main(folder: str) -> None:
+def main(program: str, folder: str) -> None:
     for name in [name for name in os.environ if name.lower().endswith("_proxy")]:
         del os.environ[name]
     settings = [word for pair in SETTINGS.items() for word in ("--dynamic-config-value", "=".join(pair))]
     with open(f"{folder}/temporal.log", "w") as log:
         server = subprocess.Popen(
-            ["temporal", "server", "start-dev", "--headless", "--ip", "127.0.0.1", "--log-level", "error", *settings,
+            [program, "server", "start-dev", "--headless", "--ip", "127.0.0.1", "--log-level", "error", *settings,
              "--db-filename", f"{folder}/temporal.db", "--sqlite-pragma", "journal_mode=WAL",
              "--sqlite-pragma", "synchronous=FULL"], stdin=subprocess.DEVNULL, stdout=log, stderr=log)
     try:
@@ -99,4 +99,4 @@ def main(folder: str) -> None:
 
 
 if __name__ == "__main__":
-    main(sys.argv[1])
+    main(*sys.argv[1:])
