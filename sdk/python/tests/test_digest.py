@@ -1,12 +1,16 @@
 """Digests follow what the code does, and nothing else."""
+import contextlib
+import importlib
 import json
 import os
 import subprocess
 import sys
 import tempfile
 import unittest
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
+from unittest import mock
 
 import troupe
 
@@ -91,18 +95,20 @@ class Cart(Base):
             self.total -= pricing.fee(event.currency) + bonus() + sum(line.worth() for line in self.lines)
         else:
             self.total = 31
-def show():
+def digests():
     described = model_of(Cart).describe()
-    print(json.dumps({"code": described["code"], "upcast": described["events"][0]["upcast_code"],
-                      **{one["name"]: one["evolve_code"] for one in described["events"]}}))
+    return {"code": described["code"], "upcast": described["events"][0]["upcast_code"],
+            **{one["name"]: one["evolve_code"] for one in described["events"]}}
 if __name__ == "__main__":
-    show()
+    print(json.dumps(digests()))
 '''
-BRANCHES = APP[APP.index("        if isinstance(event, Added)"):APP.index("def show")]
+BRANCHES = APP[APP.index("        if isinstance(event, Added)"):APP.index("def digests")]
 EVOLVE = "Added Closed Paid code"
 
 
-def digests(edits: dict[str, str] = {}, *arguments: str, seed: int = 1) -> dict[str, Any]:
+@contextlib.contextmanager
+def edited(edits: dict[str, str]) -> Iterator[str]:
+    """Yields a directory with the program."""
     files = {"app.py": APP, "pricing.py": PRICING, "late.py": LATE}
     for old, new in edits.items():
         name, = (name for name in files if files[name].count(old) == 1)
@@ -110,9 +116,23 @@ def digests(edits: dict[str, str] = {}, *arguments: str, seed: int = 1) -> dict[
     with tempfile.TemporaryDirectory() as directory:
         for name, text in files.items():
             Path(directory, name).write_text(text)
-        environment = {**os.environ, "PYTHONPATH": str(Path(troupe.__file__).parents[1]), "PYTHONHASHSEED": str(seed)}
-        return dict(json.loads(subprocess.check_output([sys.executable, "-S", *(arguments or ["app.py"])],
-                                                       cwd=directory, env=environment)))
+        yield directory
+
+
+def digests(edits: dict[str, str] = {}) -> dict[str, Any]:
+    with edited(edits) as directory, mock.patch.object(sys, "path", [directory, *sys.path]):
+        try:
+            return dict(importlib.import_module("app").digests())
+        finally:
+            for name in ("app", "pricing", "late"):
+                sys.modules.pop(name, None)
+
+
+def digests_of_process(edits: dict[str, str], *arguments: str, seed: int = 1) -> dict[str, Any]:
+    environment = {**os.environ, "PYTHONPATH": str(Path(troupe.__file__).parents[1]), "PYTHONHASHSEED": str(seed)}
+    with edited(edits) as directory:
+        return dict(json.loads(subprocess.check_output([sys.executable, "-S", *arguments], cwd=directory,
+                                                       env=environment)))
 
 
 def changed(before: dict[str, Any], after: dict[str, Any]) -> str:
@@ -122,9 +142,10 @@ def changed(before: dict[str, Any], after: dict[str, Any]) -> str:
 class Digests(unittest.TestCase):
     def test_they_ignore_process_path_seed_comments_and_layout(self) -> None:
         first = digests()
-        self.assertEqual(digests({}, "-c", "import app; app.show()", seed=2), first)
-        self.assertEqual(digests({'"""Applies."""': "# Nothing.\n", "  # the first": "", "def fee": "\n\ndef fee",
-                                  "min(n, self.LIMIT)": "min(\n n,\n self.LIMIT)"}, seed=3), first)
+        self.assertEqual(digests_of_process({}, "app.py"), first)
+        layout = {'"""Applies."""': "# Nothing.\n", "  # the first": "", "def fee": "\n\ndef fee",
+                  "min(n, self.LIMIT)": "min(\n n,\n self.LIMIT)"}
+        self.assertEqual(digests_of_process(layout, "app.py", seed=2), first)
 
     def test_an_edit_changes_the_digest_of_evolve_only_if_evolve_reaches_it(self) -> None:
         first = digests()
@@ -170,9 +191,9 @@ class Digests(unittest.TestCase):
 
     def test_code_without_source_counts_too(self) -> None:
         run = "-c", "exec(open('app.py').read())"
-        first = digests({}, *run)
-        self.assertEqual(digests({"  # the first": "\n"}, *run, seed=2), first)
-        self.assertIn("Added", changed(first, digests({"27": "0"}, *run)))
+        first = digests_of_process({}, *run)
+        self.assertEqual(digests_of_process({"  # the first": "\n"}, *run, seed=2), first)
+        self.assertIn("Added", changed(first, digests_of_process({"27": "0"}, *run)))
 
     def test_a_variable_that_another_module_changes_hides_no_constant_of_the_same_name(self) -> None:
         evolve = ("        self.total = pricing.rate() + reset()\nRATE = {}\n"
