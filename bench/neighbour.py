@@ -62,7 +62,8 @@ def flood(node: SafeNode, token: str) -> None:
 
 @contextlib.contextmanager
 def deaf(node: SafeNode, token: str) -> Iterator[None]:
-    processes = [multiprocessing.Process(target=flood, args=(node, token)) for _ in range(FLOODERS)]
+    fork = multiprocessing.get_context("fork")  # A node cannot be pickled.
+    processes = [fork.Process(target=flood, args=(node, token)) for _ in range(FLOODERS)]
     for process in processes:
         process.start()
     try:
