@@ -20,7 +20,7 @@ from peers.postgres import Postgres
 
 ENTITIES = int(os.environ.get("BENCH_ENTITIES", 10_000_000))
 EVENTS = int(os.environ.get("BENCH_EVENTS", 10))
-ACCOUNT_BYTES = 750  # in memory, with 10 events
+ACCOUNT_BYTES = 650  # in memory, with 10 events; with 20 it is 1000
 EVENT_BYTES = 8  # the payload of a small deposit
 CHECKPOINT_COMMANDS = (256 << 20) // 100  # The record of such a deposit takes at least 100 bytes of the journal.
 GENERATED = ("--prefix", "acc-")
