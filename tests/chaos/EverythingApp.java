@@ -1,12 +1,12 @@
 import static io.troupe.Refused.require;
 import static java.nio.charset.StandardCharsets.UTF_8;
 
-import com.fasterxml.jackson.databind.node.JsonNodeFactory;
 import io.troupe.*;
 import java.io.FileOutputStream;
 import java.io.IOException;
 import java.time.Duration;
 import java.util.List;
+import tools.jackson.databind.node.JsonNodeFactory;
 
 /** everything_app.py in Java. It serves the wallets or, given a file, runs the consumers. */
 public class EverythingApp {

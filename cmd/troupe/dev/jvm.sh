@@ -12,7 +12,7 @@ tool() {
 if [ -f pom.xml ]; then
 	classes=target/classes:
 	MAVEN_OPTS="-XX:TieredStopAtLevel=1 ${MAVEN_OPTS-}" "$(tool mvn)" -B -q compile \
-		org.apache.maven.plugins:maven-dependency-plugin:3.8.1:build-classpath \
+		org.apache.maven.plugins:maven-dependency-plugin:3.11.0:build-classpath \
 		-DincludeScope=runtime -Dmdep.outputFile="$scratch/classpath" &
 else
 	classes=
@@ -35,4 +35,5 @@ classes=$classes$(cat "$scratch/classpath")
 rm -rf "$scratch"
 package=$(LC_ALL=C sed -n '1s/^\xef\xbb\xbf//; s/^\s*package\s\+\([^;[:space:]]*\).*/\1./p' "$0" | head -n 1)
 class=$(basename "$0" .java | sed 's/^\(.*\)\.kt$/\u\1Kt/')
-exec "${JAVA_HOME:+$JAVA_HOME/bin/}java" -cp "$classes" "$package$class"
+# SQLite's driver loads a native library.
+exec "${JAVA_HOME:+$JAVA_HOME/bin/}java" --enable-native-access=ALL-UNNAMED -cp "$classes" "$package$class"

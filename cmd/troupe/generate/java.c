@@ -12,7 +12,7 @@
 #include "cmd/troupe/generate/module.h"
 #include "runtime/base/assert.h"
 
-#define JSON_NODE "com.fasterxml.jackson.databind.JsonNode"
+#define JSON_NODE "tools.jackson.databind.JsonNode"
 #define PIECE_MAX 80u /* the characters in one string constant of the declaration */
 
 #define KEYWORDS                                                                                 \

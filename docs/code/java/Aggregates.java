@@ -4,10 +4,10 @@ import static io.troupe.Refused.require;
 import static io.troupe.testing.AggregateFixture.given;
 import static io.troupe.testing.AggregateFixture.together;
 
-import com.fasterxml.jackson.databind.node.ObjectNode;
 import io.troupe.*;
 import io.troupe.testing.TestNode;
 import java.util.*;
+import tools.jackson.databind.node.ObjectNode;
 
 // docs: stock
 record Added(long quantity) {}

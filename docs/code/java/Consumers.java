@@ -1,11 +1,11 @@
 // The examples of worker-projections.md, subscriptions.md, outlets.md and inlets.md.
 package consumers;
 
-import com.fasterxml.jackson.databind.ObjectMapper;
 import io.troupe.*;
 import io.troupe.testing.*;
 import java.time.Duration;
 import java.util.*;
+import tools.jackson.databind.ObjectMapper;
 
 record Placed(int total) {}
 
@@ -55,13 +55,13 @@ public class Consumers {
         // docs: payments
         var payments = new Mapper("payments", message -> {
             var value = message.get("value");
-            if (!value.get("status").asText().equals("paid")) return null;
-            return OrderCommands.pay(value.get("cents").asInt()).to(value.get("order").asText());
+            if (!value.get("status").asString().equals("paid")) return null;
+            return OrderCommands.pay(value.get("cents").asInt()).to(value.get("order").asString());
         });
         // docs: end
 
         // docs: public
-        var publicOrders = new Mapper("public_orders", event -> switch (event.get("event").asText()) {
+        var publicOrders = new Mapper("public_orders", event -> switch (event.get("event").asString()) {
             case "Placed" -> Map.of("event", "OrderReceived", "data", Map.of("total", event.at("/data/total")));
             case "$Deleted" -> Map.of();
             default -> null;

@@ -7,7 +7,7 @@
     <version>0.24.0</version>
   </parent>
   <artifactId>troupe-testing</artifactId>
-  <description>The test kits, and a JUnit 5 extension that starts a real node.</description>
+  <description>The test kits, and a JUnit extension that starts a real node.</description>
 
   <dependencies>
     <dependency>
@@ -26,6 +26,13 @@
       <artifactId>troupe-processor</artifactId>
       <version>${project.version}</version>
       <scope>test</scope>
+    </dependency>
+    <dependency>
+      <!-- Tests use Jackson 2 as an application might. This scope keeps it out of the copied jars. -->
+      <groupId>com.fasterxml.jackson.core</groupId>
+      <artifactId>jackson-databind</artifactId>
+      <version>2.23.1</version>
+      <scope>provided</scope>
     </dependency>
     <dependency>
       <groupId>org.slf4j</groupId>

@@ -1,4 +1,3 @@
-import com.fasterxml.jackson.databind.JsonNode;
 import io.troupe.Aggregate;
 import io.troupe.Command;
 import io.troupe.Decision;
@@ -38,6 +37,7 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
 import java.util.UUID;
+import tools.jackson.databind.JsonNode;
 
 /** The program of the protocol rows; see ../README.md. */
 public class Protocol {

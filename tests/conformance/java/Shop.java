@@ -1,10 +1,10 @@
-import com.fasterxml.jackson.databind.node.ObjectNode;
 import io.troupe.*;
 import java.nio.file.*;
 import java.time.Duration;
 import java.util.List;
 import java.util.Map;
 import java.util.stream.Stream;
+import tools.jackson.databind.node.ObjectNode;
 
 /** The application of ../README.md. changes.txt makes its releases. */
 public class Shop {

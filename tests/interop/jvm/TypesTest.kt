@@ -1,6 +1,5 @@
 package bank
 
-import com.fasterxml.jackson.databind.node.ObjectNode
 import io.troupe.Aggregate
 import io.troupe.Event
 import io.troupe.Evolve
@@ -11,6 +10,7 @@ import io.troupe.testing.AggregateFixture.given
 import org.junit.jupiter.api.Assertions.assertEquals
 import org.junit.jupiter.api.Assertions.assertTrue
 import org.junit.jupiter.api.Test
+import tools.jackson.databind.node.ObjectNode
 
 class TypesTest {
     sealed class Shape

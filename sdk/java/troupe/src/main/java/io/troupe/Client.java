@@ -1,7 +1,5 @@
 package io.troupe;
 
-import com.fasterxml.jackson.databind.JsonNode;
-import com.fasterxml.jackson.databind.node.ObjectNode;
 import io.troupe.internal.Arguments;
 import io.troupe.internal.Reflection;
 import io.troupe.internal.Threads;
@@ -30,6 +28,8 @@ import java.util.function.Function;
 import java.util.function.Supplier;
 import java.util.stream.Stream;
 import org.slf4j.LoggerFactory;
+import tools.jackson.databind.JsonNode;
+import tools.jackson.databind.node.ObjectNode;
 
 /**
  * A client of a Troupe cluster. Share one among all threads: it batches their calls, connects on demand, and
@@ -295,7 +295,7 @@ public final class Client implements AutoCloseable {
                         read.apply(ask),
                         Objects::nonNull,
                         page -> page.has("next") ? read.apply(ask.set("after", page.get("next"))) : null)
-                .flatMap(page -> page.get("entities").findValuesAsText("id").stream());
+                .flatMap(page -> page.get("entities").findValuesAsString("id").stream());
     }
 
     /** Returns the rows of a named query of a view in the nodes, once the view has reached these positions. */

@@ -2,12 +2,12 @@ package io.troupe;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
-import com.fasterxml.jackson.databind.JsonNode;
 import io.troupe.internal.json.Codec;
 import io.troupe.internal.json.Codecs;
 import io.troupe.internal.json.Json;
 import java.util.Arrays;
 import java.util.Objects;
+import tools.jackson.databind.JsonNode;
 
 /**
  * A command that is ready to be sent, and whose reply is an R. The generated {@code Commands} classes make it.

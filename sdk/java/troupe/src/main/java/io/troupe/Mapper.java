@@ -2,7 +2,6 @@ package io.troupe;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
-import com.fasterxml.jackson.databind.JsonNode;
 import io.troupe.internal.Arguments;
 import io.troupe.internal.Reflection;
 import io.troupe.internal.json.Json;
@@ -11,6 +10,7 @@ import io.troupe.internal.model.Entity;
 import java.util.List;
 import java.util.Map;
 import java.util.function.Function;
+import tools.jackson.databind.JsonNode;
 
 /**
  * Makes a function available to {@code --mapper} of inlets and outlets. Pass it to the worker.

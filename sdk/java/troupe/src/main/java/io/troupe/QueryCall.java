@@ -1,9 +1,9 @@
 package io.troupe;
 
-import com.fasterxml.jackson.databind.JsonNode;
 import io.troupe.internal.json.Codec;
 import io.troupe.internal.json.Codecs;
 import io.troupe.internal.json.Json;
+import tools.jackson.databind.JsonNode;
 
 /**
  * A query that is ready to be sent, and whose reply is an R. The generated {@code Commands} classes make it.

@@ -2,7 +2,6 @@ package io.troupe;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
-import com.fasterxml.jackson.databind.JsonNode;
 import io.troupe.internal.Arguments;
 import io.troupe.internal.Reflection;
 import io.troupe.internal.json.Codecs;
@@ -12,6 +11,7 @@ import io.troupe.internal.wire.Buffer;
 import java.util.Optional;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
+import tools.jackson.databind.JsonNode;
 
 /**
  * Says that a business rule has refused a command, so nothing was stored. To let callers in any language tell

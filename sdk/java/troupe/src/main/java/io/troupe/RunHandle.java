@@ -1,6 +1,5 @@
 package io.troupe;
 
-import com.fasterxml.jackson.databind.JsonNode;
 import io.troupe.internal.Arguments;
 import io.troupe.internal.Reflection;
 import io.troupe.internal.json.Codecs;
@@ -14,6 +13,7 @@ import java.util.ArrayList;
 import java.util.Comparator;
 import java.util.List;
 import java.util.Optional;
+import tools.jackson.databind.JsonNode;
 
 /** Gets the result of a process manager's run, shows its state, or cancels it. */
 public final class RunHandle {

@@ -1,6 +1,5 @@
 package io.troupe;
 
-import com.fasterxml.jackson.databind.JsonNode;
 import io.troupe.internal.Arguments;
 import io.troupe.internal.Reflection;
 import io.troupe.internal.json.Codec;
@@ -20,6 +19,7 @@ import java.util.Objects;
 import java.util.TreeSet;
 import java.util.function.Function;
 import java.util.function.Supplier;
+import tools.jackson.databind.JsonNode;
 
 /**
  * Gives a process manager its operations, which block until they have an outcome. Those named {@code start}

@@ -1,11 +1,11 @@
 package io.troupe;
 
-import com.fasterxml.jackson.databind.JsonNode;
-import com.fasterxml.jackson.databind.node.ObjectNode;
 import io.troupe.internal.Arguments;
 import io.troupe.internal.json.Codec;
 import io.troupe.internal.json.Json;
 import io.troupe.internal.wire.Buffer;
+import tools.jackson.databind.JsonNode;
+import tools.jackson.databind.node.ObjectNode;
 
 /** The stored form of a step's result or refusal, which all languages share. */
 final class StepResult {
@@ -33,8 +33,8 @@ final class StepResult {
         JsonNode stored = Json.parse(json);
         if (stored.has("refused")) {
             throw Refused.of(
-                    stored.get("refused").asText(),
-                    stored.path("kind").asText(),
+                    stored.get("refused").asString(),
+                    stored.path("kind").asString(),
                     stored.has("fields") ? Json.text(stored.get("fields")) : "{}",
                     stored.hasNonNull("reply") ? Json.bytes(stored.get("reply")) : Buffer.EMPTY);
         }

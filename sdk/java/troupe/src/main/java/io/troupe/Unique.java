@@ -1,6 +1,5 @@
 package io.troupe;
 
-import com.fasterxml.jackson.databind.node.ObjectNode;
 import io.troupe.internal.Arguments;
 import io.troupe.internal.json.Json;
 import io.troupe.internal.model.AggregateModel;
@@ -17,6 +16,8 @@ import java.util.function.UnaryOperator;
 import java.util.regex.Pattern;
 import javax.crypto.Mac;
 import javax.crypto.spec.SecretKeySpec;
+import tools.jackson.databind.node.ObjectNode;
+import tools.jackson.databind.node.StringNode;
 
 /**
  * A ready-made aggregate that gives each value, such as a user name, at most one owner. Pass it to the worker,
@@ -92,10 +93,10 @@ public final class Unique {
     public Optional<String> owner(Client client, String value) {
         try {
             return Optional.ofNullable(client.query(id(value), QueryCall.json(name, "Owner", Map.of()))
-                    .textValue());
+                    .stringValue(null));
         } catch (TroupeException e) {
             if (e.code() == Code.NOT_FOUND
-                    && client.types().findValuesAsText("name").contains(name)) {
+                    && client.types().findValues("name").contains(StringNode.valueOf(name))) {
                 return Optional.empty();
             }
             throw e;

@@ -1,6 +1,5 @@
 package io.troupe.processor;
 
-import com.fasterxml.jackson.databind.node.ObjectNode;
 import io.troupe.Aggregate;
 import io.troupe.Command;
 import io.troupe.Decision;
@@ -24,6 +23,7 @@ import javax.lang.model.element.TypeElement;
 import javax.lang.model.element.VariableElement;
 import javax.lang.model.type.TypeKind;
 import javax.lang.model.type.TypeMirror;
+import tools.jackson.databind.node.ObjectNode;
 
 /** Checks the declarations of one aggregate. */
 final class AggregateCheck {
@@ -149,7 +149,7 @@ final class AggregateCheck {
                             && method.getParameters().size() == 1
                             && Source.is(method.getParameters().get(0).asType(), ObjectNode.class),
                     method,
-                    "an upcaster is static, and takes and returns an ObjectNode");
+                    "an upcaster is static, and takes and returns a tools.jackson.databind.node.ObjectNode");
             BodyCheck.run(source, method, BodyCheck.Role.EVOLVE, events);
         }
     }

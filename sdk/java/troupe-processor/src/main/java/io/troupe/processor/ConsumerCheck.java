@@ -1,6 +1,5 @@
 package io.troupe.processor;
 
-import com.fasterxml.jackson.databind.JsonNode;
 import io.troupe.Aggregate;
 import io.troupe.Changed;
 import io.troupe.Deleted;
@@ -23,6 +22,7 @@ import javax.lang.model.type.MirroredTypesException;
 import javax.lang.model.type.TypeKind;
 import javax.lang.model.type.TypeMirror;
 import javax.lang.model.util.ElementFilter;
+import tools.jackson.databind.JsonNode;
 
 /** Checks the declarations of one process manager, projection or subscription. */
 record ConsumerCheck(Source source, TypeElement type) {
@@ -101,8 +101,9 @@ record ConsumerCheck(Source source, TypeElement type) {
                                 .anyMatch(event ->
                                         source.environment().getTypeUtils().isSubtype(event.asType(), wanted)),
                 method,
-                "%s is not an event of an aggregate in @Follows",
-                wanted);
+                "%s is not an event of an aggregate in @Follows, or a %s",
+                wanted,
+                JsonNode.class.getName());
         if (method.getReturnType().getKind() != TypeKind.VOID
                 && source.check(isSaga, method, "this method must finish its writes and return void")) {
             new TypeCheck(source, false).check(method.getReturnType(), method);

@@ -1,6 +1,5 @@
 package io.troupe.processor;
 
-import com.fasterxml.jackson.databind.JsonNode;
 import io.troupe.Name;
 import io.troupe.internal.json.Codecs;
 import java.util.HashSet;
@@ -17,6 +16,7 @@ import javax.lang.model.type.ArrayType;
 import javax.lang.model.type.TypeKind;
 import javax.lang.model.type.TypeMirror;
 import javax.lang.model.util.ElementFilter;
+import tools.jackson.databind.JsonNode;
 
 /** Reports the types that cannot be written as JSON and read back. */
 final class TypeCheck {
@@ -38,7 +38,9 @@ final class TypeCheck {
             "java.math.BigInteger",
             "long or BigDecimal",
             "java.lang.Object",
-            "JsonNode");
+            "JsonNode",
+            "com.fasterxml.jackson.databind.JsonNode",
+            "tools.jackson.databind.JsonNode of Jackson 3");
 
     private final Source source;
     private final boolean isState;

@@ -16,7 +16,7 @@ import org.springframework.beans.factory.config.BeanPostProcessor;
  * any library commit with the position, and go to the shadow tables during a rebuild.
  */
 final class ConnectionLender implements BeanPostProcessor {
-    private static final ThreadLocal<Loan> LOAN = new ThreadLocal<>();
+    private static final ScopedValue<Loan> LOAN = ScopedValue.newInstance();
 
     /** A connection whose commit is left to the worker. */
     private static final class Loan implements InvocationHandler {
@@ -42,12 +42,7 @@ final class ConnectionLender implements BeanPostProcessor {
         Loan loan = new Loan();
         loan.pool = pool;
         loan.connection = connection;
-        LOAN.set(loan);
-        try {
-            work.run();
-        } finally {
-            LOAN.remove();
-        }
+        ScopedValue.where(LOAN, loan).run(work);
         if (loan.wasRolledBack) {
             throw new IllegalStateException("the method has rolled back a transaction and then returned; all its"
                     + " transactions are part of the projection's, so it must throw or succeed as a whole");
@@ -64,7 +59,7 @@ final class ConnectionLender implements BeanPostProcessor {
         int modifiers = bean.getClass().getModifiers();
         factory.setProxyTargetClass(Modifier.isPublic(modifiers) && !Modifier.isFinal(modifiers));
         factory.addAdvice((MethodInterceptor) call -> {
-            Loan loan = LOAN.get();
+            Loan loan = LOAN.isBound() ? LOAN.get() : null;
             if (loan != null && loan.pool.equals(name) && call.getMethod().getName().equals("getConnection")) {
                 return Proxy.newProxyInstance(Loan.class.getClassLoader(), new Class<?>[] {Connection.class}, loan);
             }

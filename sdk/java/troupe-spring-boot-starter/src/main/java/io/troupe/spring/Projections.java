@@ -11,9 +11,13 @@ import org.springframework.beans.factory.BeanFactory;
 import org.springframework.boot.jdbc.metadata.DataSourcePoolMetadataProvider;
 import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.support.TransactionTemplate;
+import org.springframework.util.ClassUtils;
 
 /** The application's projections, whose tables are in its primary DataSource. */
 public final class Projections {
+    /** Is in spring-boot-jdbc, which an application with a DataSource of its own may lack. */
+    private static final String POOL_METADATA = "org.springframework.boot.jdbc.metadata.DataSourcePoolMetadataProvider";
+
     private final BeanFactory beans;
     private final Map<Object, JdbcProjection> byBean = new ConcurrentHashMap<>();
 
@@ -28,7 +32,7 @@ public final class Projections {
 
     /** Throws if so many projections would exhaust the pool. A pool of unknown size passes. */
     void checkPool(long count) {
-        if (count == 0) {
+        if (count == 0 || !ClassUtils.isPresent(POOL_METADATA, getClass().getClassLoader())) {
             return;
         }
         for (var provider : beans.getBeanProvider(DataSourcePoolMetadataProvider.class)) {

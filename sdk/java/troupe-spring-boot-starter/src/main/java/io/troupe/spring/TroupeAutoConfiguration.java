@@ -1,22 +1,20 @@
 package io.troupe.spring;
 
 import io.troupe.Client;
-import org.springframework.boot.actuate.autoconfigure.health.ConditionalOnEnabledHealthIndicator;
-import org.springframework.boot.actuate.health.Health;
-import org.springframework.boot.actuate.health.HealthIndicator;
 import org.springframework.boot.autoconfigure.AutoConfiguration;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnClass;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnMissingBean;
 import org.springframework.boot.context.properties.EnableConfigurationProperties;
+import org.springframework.boot.health.autoconfigure.contributor.ConditionalOnEnabledHealthIndicator;
+import org.springframework.boot.health.contributor.Health;
+import org.springframework.boot.health.contributor.HealthIndicator;
 import org.springframework.context.ConfigurableApplicationContext;
 import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Configuration;
-import org.springframework.context.annotation.Import;
 
 /** Provides a {@link Client} and {@link Projections}, and runs a worker for the application's parts. */
 @AutoConfiguration
 @EnableConfigurationProperties(TroupeProperties.class)
-@Import(Boot4Actuator.class)
 public class TroupeAutoConfiguration {
     @Bean
     static ConnectionLender troupeConnectionLender() {
@@ -40,7 +38,7 @@ public class TroupeAutoConfiguration {
         return new WorkerLifecycle(context, properties, projections);
     }
 
-    /** The health indicator for Spring Boot 3. */
+    /** Reports the worker's health, if the application has Actuator. */
     @Configuration(proxyBeanMethods = false)
     @ConditionalOnClass(ConditionalOnEnabledHealthIndicator.class)
     static class Actuator {

@@ -33,9 +33,9 @@ import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 import org.springframework.beans.DirectFieldAccessor;
-import org.springframework.boot.actuate.health.HealthIndicator;
 import org.springframework.boot.autoconfigure.EnableAutoConfiguration;
 import org.springframework.boot.builder.SpringApplicationBuilder;
+import org.springframework.boot.health.contributor.HealthIndicator;
 import org.springframework.context.ConfigurableApplicationContext;
 import org.springframework.context.annotation.Bean;
 import org.springframework.scheduling.annotation.Async;
@@ -149,10 +149,11 @@ class StarterTest {
     @Test
     void aFailedWorkerExitsWithOneAfterMainHasReturned() throws Exception {
         String withoutOptionalJars = System.getProperty("java.class.path")
-                .replaceAll("[^:]*(actuator|hibernate|jakarta.persistence)[^:]*\\.jar", "absent");
+                .replaceAll("[^:]*(boot-health|hibernate|jakarta.persistence)[^:]*\\.jar", "absent");
         Process child = new ProcessBuilder(
                         System.getProperty("java.home") + "/bin/java", "-XX:TieredStopAtLevel=1",
-                        "-cp", withoutOptionalJars, Application.class.getName(), bed.node().url())
+                        "-XX:+UseSerialGC", "--enable-native-access=ALL-UNNAMED", "-cp", withoutOptionalJars,
+                        Application.class.getName(), bed.node().url())
                 .redirectErrorStream(true)
                 .start();
         String output = new String(child.getInputStream().readAllBytes(), UTF_8);

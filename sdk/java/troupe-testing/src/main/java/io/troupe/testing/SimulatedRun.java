@@ -1,6 +1,5 @@
 package io.troupe.testing;
 
-import com.fasterxml.jackson.databind.JsonNode;
 import io.troupe.CommandCall;
 import io.troupe.Part;
 import io.troupe.Refused;
@@ -29,6 +28,7 @@ import java.util.Map;
 import java.util.Objects;
 import java.util.TreeMap;
 import java.util.concurrent.ExecutionException;
+import tools.jackson.databind.JsonNode;
 
 /** Plays the node's part for one run of a {@link SagaFixture}, and then for its replay. */
 final class SimulatedRun implements Execution.Port {

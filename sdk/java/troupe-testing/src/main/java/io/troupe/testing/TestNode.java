@@ -2,7 +2,6 @@ package io.troupe.testing;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
-import com.fasterxml.jackson.databind.JsonNode;
 import io.troupe.Client;
 import io.troupe.Mapper;
 import io.troupe.Unique;
@@ -21,6 +20,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.stream.Stream;
+import tools.jackson.databind.JsonNode;
 
 /**
  * Runs a real node on temporary data, with a worker in this JVM. The node stops at close, or when the JVM
@@ -98,12 +98,12 @@ public final class TestNode implements AutoCloseable {
 
     /** Returns the node's address for clients and workers. */
     public String url() {
-        return addresses.get("url").asText();
+        return addresses.get("url").asString();
     }
 
     /** Returns the node's HTTP address. */
     public String http() {
-        return addresses.get("http").asText();
+        return addresses.get("http").asString();
     }
 
     /** Sets how long the node may take to become idle, instead of 30 seconds. */
@@ -138,7 +138,7 @@ public final class TestNode implements AutoCloseable {
             throw new UncheckedIOException("the test node has stopped", e);
         }
         JsonNode response = read();
-        Checks.check(!response.has("error"), "%s", response.path("error").asText());
+        Checks.check(!response.has("error"), "%s", response.path("error").asString());
         return Instant.ofEpochMilli(response.get("timeMs").asLong());
     }
 

@@ -9,7 +9,7 @@ import org.junit.jupiter.api.extension.BeforeEachCallback;
 import org.junit.jupiter.api.extension.ExtensionContext;
 
 /**
- * Gives JUnit 5 tests a {@link TestNode}. In a static field with {@code @RegisterExtension}, the tests of the
+ * Gives JUnit tests a {@link TestNode}. In a static field with {@code @RegisterExtension}, the tests of the
  * class share one node. In an instance field, each test has its own.
  */
 public final class TroupeExtension

@@ -67,7 +67,7 @@ class BranchAndWaitTest {
             String texts = own.get().data().what();
             for (var options : List.of(new WaitOptions().after(2), new WaitOptions().after(0), new WaitOptions())) {
                 texts += saga.startWait("purse", "b", List.of("Noted", "Named"), options)
-                        .get().data().get("text").asText();
+                        .get().data().get("text").asString();
             }
             return texts;
         });

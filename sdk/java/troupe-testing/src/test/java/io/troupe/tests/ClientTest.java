@@ -8,7 +8,6 @@ import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
-import com.fasterxml.jackson.databind.JsonNode;
 import com.sun.net.httpserver.HttpServer;
 import io.troupe.Client;
 import io.troupe.Code;
@@ -47,6 +46,7 @@ import java.util.stream.Collectors;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.RegisterExtension;
+import tools.jackson.databind.JsonNode;
 
 class ClientTest {
     static final Unique NAMES = new Unique("username", Purse.class);
@@ -318,7 +318,7 @@ class ClientTest {
                 .reply();
         assertEquals(
                 "{\"entity\":\"purse/p\",\"command\":\"Add\",\"data\":{\"amount\":4}}",
-                reply.get("json").asText());
+                reply.get("json").asString());
     }
 
     @Test

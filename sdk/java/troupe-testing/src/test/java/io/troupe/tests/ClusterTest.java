@@ -11,7 +11,6 @@ import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertNotNull;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
-import com.fasterxml.jackson.databind.JsonNode;
 import io.troupe.Client;
 import io.troupe.Code;
 import io.troupe.Feed;
@@ -43,6 +42,7 @@ import java.util.stream.IntStream;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
+import tools.jackson.databind.JsonNode;
 
 class ClusterTest {
     private final List<Process> nodes = new ArrayList<>();
@@ -89,8 +89,8 @@ class ClusterTest {
                     .findFirst()
                     .orElseThrow()
                     .getBytes(UTF_8));
-            return Collections.frequency(status.findValuesAsText("voter"), "true") == 21
-                    && !status.findValuesAsText("leaders").contains("0");
+            return Collections.frequency(status.findValuesAsString("voter"), "true") == 21
+                    && !status.findValuesAsString("leaders").contains("0");
         });
         try (Worker worker = Worker.builder(Purse.class).nodes(first).start().awaitReady(PATIENCE);
                 Client client = Client.builder().nodes(urls).timeout(PATIENCE).build();
@@ -130,7 +130,7 @@ class ClusterTest {
         String first = start("tcp");
         start("tcp", "--join", first);
         until("both nodes are voters of all groups", () -> Collections.frequency(
-                Json.parse(troupe(first, "cluster", "status", "--json").getBytes(UTF_8)).findValuesAsText("voter"),
+                Json.parse(troupe(first, "cluster", "status", "--json").getBytes(UTF_8)).findValuesAsString("voter"),
                 "true") == 14);
         try (Client client = Client.builder().nodes(first).timeout(PATIENCE).build()) {
             Feed feed = client.feed();

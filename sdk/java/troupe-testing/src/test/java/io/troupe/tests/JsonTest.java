@@ -6,7 +6,6 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
-import com.fasterxml.jackson.databind.JsonNode;
 import io.troupe.Inline;
 import io.troupe.Name;
 import io.troupe.Nullable;
@@ -28,6 +27,7 @@ import java.util.Optional;
 import java.util.Set;
 import java.util.UUID;
 import org.junit.jupiter.api.Test;
+import tools.jackson.databind.JsonNode;
 
 class JsonTest {
     @Union(tag = "type")
@@ -186,7 +186,7 @@ class JsonTest {
 
     private static List<String> marked(Class<?> event) {
         return PersonalFields.of(Codecs.MESSAGES.of(event)).stream()
-                .map(mark -> mark.get("field").asText())
+                .map(mark -> mark.get("field").asString())
                 .toList();
     }
 

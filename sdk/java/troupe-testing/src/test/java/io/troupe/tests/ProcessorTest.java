@@ -87,6 +87,19 @@ class ProcessorTest {
         }
     }
 
+    /** Kotlin's classes, and those that were compiled for an earlier release, have not passed the checks. */
+    @Test
+    void refusesAnUpcasterOfJackson2BeforeAnEventNeedsIt() throws Exception {
+        assertEquals("", compile("""
+                import com.fasterxml.jackson.databind.node.ObjectNode;
+                import io.troupe.*;
+                @Event(version = 2) record Paid() { @Upcast(from = 1) static ObjectNode up(ObjectNode o) { return o; } }
+                @Aggregate("app") class App { @Evolve void on(Paid event) {} }""", "-proc:none"));
+        try (var loader = new URLClassLoader(new URL[] {directory.toUri().toURL()})) {
+            Support.fails("Paid.up: an upcaster takes a tools.", () -> AggregateFixture.given(loader.loadClass("App")));
+        }
+    }
+
     private String digestWithHelperInAnotherModule(int factor) throws Exception {
         Map<String, String> sources = Map.of(
                 "lib/module-info.java", "module lib { exports far; }",

@@ -1,6 +1,5 @@
 package io.troupe.tests;
 
-import com.fasterxml.jackson.databind.node.ObjectNode;
 import io.troupe.Aggregate;
 import io.troupe.Command;
 import io.troupe.Context;
@@ -21,6 +20,7 @@ import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
+import tools.jackson.databind.node.ObjectNode;
 
 @Aggregate("purse")
 class Purse {

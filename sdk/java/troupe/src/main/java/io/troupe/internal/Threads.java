@@ -40,34 +40,13 @@ public final class Threads {
     }
 
     public static ThreadFactory named(String name) {
-        return task -> {
-            Thread thread = new Thread(task, "troupe-" + name);
-            thread.setDaemon(true);
-            return thread;
-        };
+        return Thread.ofPlatform().name("troupe-" + name).daemon().factory();
     }
 
     public static Thread start(String name, Runnable task) {
         Thread thread = named(name).newThread(task);
         thread.start();
         return thread;
-    }
-
-    /** Returns an executor with virtual threads if the JVM has them, and otherwise the pool. */
-    public static Executor lightweight(boolean queues) {
-        try {
-            return (ExecutorService)
-                    Executors.class.getMethod("newVirtualThreadPerTaskExecutor").invoke(null);
-        } catch (ReflectiveOperationException beforeJava21) {
-            // Starting a platform thread blocks. With a queue another thread does that, so that the caller keeps
-            // feeding the earlier tasks, whose threads are then reused.
-            Executor starter = queues ? Executors.newSingleThreadExecutor(named("starter")) : Runnable::run;
-            return task -> starter.execute(() -> {
-                while (!tryExecute(task)) {
-                    pause(1000);
-                }
-            });
-        }
     }
 
     public static long nowMs() {

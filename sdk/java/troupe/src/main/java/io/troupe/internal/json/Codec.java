@@ -2,20 +2,25 @@ package io.troupe.internal.json;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
-import com.fasterxml.jackson.core.JsonFactory;
-import com.fasterxml.jackson.core.JsonParser;
-import com.fasterxml.jackson.core.JsonProcessingException;
-import com.fasterxml.jackson.databind.node.ObjectNode;
 import io.troupe.internal.Arguments;
-import java.io.IOException;
+import tools.jackson.core.JacksonException;
+import tools.jackson.core.JsonParser;
+import tools.jackson.core.ObjectReadContext;
+import tools.jackson.core.StreamReadConstraints;
+import tools.jackson.core.json.JsonFactory;
+import tools.jackson.databind.node.ObjectNode;
 
 /** Reads, writes and declares the values of one type. No value is rounded, guessed or turned into null. */
 public abstract class Codec {
-    private static final JsonFactory FACTORY = new JsonFactory();
+    /** Stored values may be nested more deeply than the 500 levels that Jackson allows by default. */
+    private static final JsonFactory FACTORY = JsonFactory.builder()
+            .streamReadConstraints(StreamReadConstraints.builder().maxNestingDepth(1000).build())
+            .build();
+
     private static final byte[] NO_FIELDS = {'{', '}'};
 
     /** Reads the value that begins at the current token, and stops at its last token. */
-    abstract Object read(Input in) throws IOException;
+    abstract Object read(Input in);
 
     abstract void write(Object value, Output out);
 
@@ -47,7 +52,7 @@ public abstract class Codec {
     }
 
     public final Object decode(byte[] json, boolean strict) {
-        try (JsonParser parser = FACTORY.createParser(json.length == 0 ? NO_FIELDS : json)) {
+        try (JsonParser parser = FACTORY.createParser(ObjectReadContext.empty(), json.length == 0 ? NO_FIELDS : json)) {
             if (parser.nextToken() == null) {
                 throw new Mismatch("malformed JSON: there is no value");
             }
@@ -56,9 +61,8 @@ public abstract class Codec {
                 throw new Mismatch("malformed JSON: more follows after the value");
             }
             return value;
-        } catch (IOException e) {
-            throw new Mismatch(
-                    "malformed JSON: " + (e instanceof JsonProcessingException bad ? bad.getOriginalMessage() : e));
+        } catch (JacksonException e) {
+            throw new Mismatch("malformed JSON: " + e.getOriginalMessage());
         }
     }
 

@@ -1,6 +1,5 @@
 package io.troupe.internal.json;
 
-import com.fasterxml.jackson.databind.JsonNode;
 import io.troupe.Inline;
 import io.troupe.Name;
 import io.troupe.Union;
@@ -34,6 +33,7 @@ import java.util.function.Consumer;
 import java.util.function.Function;
 import java.util.function.Supplier;
 import java.util.stream.Stream;
+import tools.jackson.databind.JsonNode;
 
 /** Derives codecs from Java types. */
 public final class Codecs {
@@ -131,6 +131,11 @@ public final class Codecs {
 
     /** Registers each codec before those of its members are made, because a member may refer to it. */
     private void define(Class<?> type) {
+        Arguments.check(
+                !type.getName().startsWith("com.fasterxml.jackson.databind."),
+                "%s is of Jackson 2; use %s of Jackson 3",
+                type.getName(),
+                JsonNode.class.getName());
         Arguments.check(
                 type.getTypeParameters().length == 0,
                 "%s is generic, and cannot be read back here; use a record without type parameters",

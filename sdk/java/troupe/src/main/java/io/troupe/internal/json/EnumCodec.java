@@ -1,10 +1,9 @@
 package io.troupe.internal.json;
 
-import com.fasterxml.jackson.core.JsonToken;
-import com.fasterxml.jackson.databind.node.ObjectNode;
-import java.io.IOException;
 import java.util.HashMap;
 import java.util.Map;
+import tools.jackson.core.JsonToken;
+import tools.jackson.databind.node.ObjectNode;
 
 /** The codec of an enum, or of the tag of a union's member. */
 final class EnumCodec extends Codec {
@@ -19,9 +18,9 @@ final class EnumCodec extends Codec {
     }
 
     @Override
-    Object read(Input in) throws IOException {
+    Object read(Input in) {
         Object found =
-                in.token() == JsonToken.VALUE_STRING ? byName.get(in.parser().getText()) : null;
+                in.token() == JsonToken.VALUE_STRING ? byName.get(in.parser().getString()) : null;
         if (found == null) {
             throw in.expected("one of " + String.join(", ", byName.keySet()));
         }

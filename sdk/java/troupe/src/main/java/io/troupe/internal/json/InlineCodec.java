@@ -1,12 +1,11 @@
 package io.troupe.internal.json;
 
-import com.fasterxml.jackson.core.JsonToken;
-import com.fasterxml.jackson.databind.node.ObjectNode;
 import io.troupe.internal.Arguments;
-import java.io.IOException;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Set;
+import tools.jackson.core.JsonToken;
+import tools.jackson.databind.node.ObjectNode;
 
 /** The codec of a record with {@link io.troupe.Inline}. */
 final class InlineCodec extends Codec {
@@ -47,7 +46,7 @@ final class InlineCodec extends Codec {
     }
 
     @Override
-    Object read(Input in) throws IOException {
+    Object read(Input in) {
         if (only() != null) {
             return record.construct(new Object[] {only().read(in)});
         }

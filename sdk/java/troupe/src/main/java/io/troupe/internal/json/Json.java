@@ -2,15 +2,7 @@ package io.troupe.internal.json;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
-import com.fasterxml.jackson.core.JsonParser;
-import com.fasterxml.jackson.core.JsonToken;
-import com.fasterxml.jackson.databind.JsonNode;
-import com.fasterxml.jackson.databind.node.ArrayNode;
-import com.fasterxml.jackson.databind.node.DecimalNode;
-import com.fasterxml.jackson.databind.node.JsonNodeFactory;
-import com.fasterxml.jackson.databind.node.ObjectNode;
 import io.troupe.Union;
-import java.io.IOException;
 import java.util.ArrayList;
 import java.util.Collection;
 import java.util.Collections;
@@ -19,6 +11,13 @@ import java.util.LinkedHashMap;
 import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
+import tools.jackson.core.JsonParser;
+import tools.jackson.core.JsonToken;
+import tools.jackson.databind.JsonNode;
+import tools.jackson.databind.node.ArrayNode;
+import tools.jackson.databind.node.DecimalNode;
+import tools.jackson.databind.node.JsonNodeFactory;
+import tools.jackson.databind.node.ObjectNode;
 
 /** Reads and writes JSON of any shape as a tree, whose numbers keep all their digits. */
 public final class Json extends Codec {
@@ -51,12 +50,12 @@ public final class Json extends Codec {
         Map<String, String> found = new LinkedHashMap<>();
         parse(json)
                 .properties()
-                .forEach(entry -> found.put(entry.getKey(), entry.getValue().asText()));
+                .forEach(entry -> found.put(entry.getKey(), entry.getValue().asString()));
         return Collections.unmodifiableMap(found);
     }
 
     @Override
-    JsonNode read(Input in) throws IOException {
+    JsonNode read(Input in) {
         JsonParser parser = in.parser();
         return switch (in.token()) {
             case START_OBJECT -> {
@@ -75,7 +74,7 @@ public final class Json extends Codec {
                 }
                 yield array;
             }
-            case VALUE_STRING -> NODES.textNode(parser.getText());
+            case VALUE_STRING -> NODES.stringNode(parser.getString());
             case VALUE_NUMBER_INT ->
                 switch (parser.getNumberType()) {
                     case INT -> NODES.numberNode(parser.getIntValue());
@@ -83,7 +82,7 @@ public final class Json extends Codec {
                     default -> NODES.numberNode(parser.getBigIntegerValue());
                 };
             case VALUE_NUMBER_FLOAT ->
-                parser.getText().equals("-0.0") ? NODES.numberNode(-0.0) : new DecimalNode(parser.getDecimalValue());
+                parser.getString().equals("-0.0") ? NODES.numberNode(-0.0) : new DecimalNode(parser.getDecimalValue());
             case VALUE_TRUE, VALUE_FALSE -> NODES.booleanNode(parser.getBooleanValue());
             default -> NODES.nullNode();
         };
@@ -145,12 +144,13 @@ public final class Json extends Codec {
                 }
                 out.close(']');
             }
-            case STRING, BINARY -> out.quoted(tree.asText());
+            case STRING, BINARY -> out.quoted(tree.asString());
             case NUMBER -> {
-                Scalars.checkFinite(tree.doubleValue());
-                out.literal(tree.asText());
+                Scalars.checkFinite(tree.doubleValue(Double.POSITIVE_INFINITY));
+                out.literal(tree.asString());
             }
-            case BOOLEAN, NULL -> out.literal(tree.asText());
+            case BOOLEAN -> out.literal(tree.asString());
+            case NULL -> out.literal("null");
             default -> throw new Mismatch("expected a JSON value, found a node of the type " + tree.getNodeType());
         }
     }

@@ -1,13 +1,12 @@
 package io.troupe.internal.json;
 
-import com.fasterxml.jackson.core.JsonToken;
-import com.fasterxml.jackson.databind.node.ObjectNode;
-import java.io.IOException;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.Collection;
 import java.util.List;
 import java.util.function.Supplier;
+import tools.jackson.core.JsonToken;
+import tools.jackson.databind.node.ObjectNode;
 
 /** The codec of a list, set or queue. */
 final class ListCodec extends Codec {
@@ -22,7 +21,7 @@ final class ListCodec extends Codec {
     }
 
     @Override
-    Object read(Input in) throws IOException {
+    Object read(Input in) {
         in.expect(JsonToken.START_ARRAY, "a list");
         Collection<Object> items = factory.get();
         for (int index = 0; in.parser().nextToken() != JsonToken.END_ARRAY; index++) {

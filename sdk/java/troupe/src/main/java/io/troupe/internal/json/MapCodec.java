@@ -1,11 +1,7 @@
 package io.troupe.internal.json;
 
-import com.fasterxml.jackson.core.JsonToken;
-import com.fasterxml.jackson.databind.node.JsonNodeFactory;
-import com.fasterxml.jackson.databind.node.ObjectNode;
 import io.troupe.internal.Arguments;
 import io.troupe.internal.wire.Buffer;
-import java.io.IOException;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.Comparator;
@@ -13,6 +9,9 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.function.Supplier;
+import tools.jackson.core.JsonToken;
+import tools.jackson.databind.node.JsonNodeFactory;
+import tools.jackson.databind.node.ObjectNode;
 
 /** The codec of a map whose keys are integers, or are written as text. */
 final class MapCodec extends Codec {
@@ -31,14 +30,14 @@ final class MapCodec extends Codec {
     }
 
     @Override
-    Object read(Input in) throws IOException {
+    Object read(Input in) {
         in.expect(JsonToken.START_OBJECT, "an object");
         Map<Object, Object> entries = factory.get();
         for (String name = in.nextMember(); name != null; name = in.nextMember()) {
             try {
                 int before = entries.size();
                 entries.put(
-                        key == Scalars.TEXT ? name : in.read(key, JsonNodeFactory.instance.textNode(name)),
+                        key == Scalars.TEXT ? name : in.read(key, JsonNodeFactory.instance.stringNode(name)),
                         item.read(in));
                 if (entries.size() == before) {
                     throw new Mismatch("given twice");

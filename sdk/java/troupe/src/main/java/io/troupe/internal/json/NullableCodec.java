@@ -1,10 +1,9 @@
 package io.troupe.internal.json;
 
-import com.fasterxml.jackson.core.JsonToken;
-import com.fasterxml.jackson.databind.node.ObjectNode;
 import io.troupe.internal.Arguments;
-import java.io.IOException;
 import java.util.Optional;
+import tools.jackson.core.JsonToken;
+import tools.jackson.databind.node.ObjectNode;
 
 /** The codec of a value that may be null in JSON, which is null or an empty Optional in Java. */
 final class NullableCodec extends Codec {
@@ -19,7 +18,7 @@ final class NullableCodec extends Codec {
     }
 
     @Override
-    Object read(Input in) throws IOException {
+    Object read(Input in) {
         Object value = in.token() == JsonToken.VALUE_NULL ? null : inner.read(in);
         return isOptional ? Optional.ofNullable(value) : value;
     }

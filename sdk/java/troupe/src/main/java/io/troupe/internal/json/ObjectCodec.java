@@ -2,15 +2,11 @@ package io.troupe.internal.json;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
-import com.fasterxml.jackson.core.JsonToken;
-import com.fasterxml.jackson.databind.node.ArrayNode;
-import com.fasterxml.jackson.databind.node.ObjectNode;
 import io.troupe.Default;
 import io.troupe.Personal;
 import io.troupe.internal.Arguments;
 import io.troupe.internal.Contract;
 import io.troupe.internal.wire.Buffer;
-import java.io.IOException;
 import java.lang.reflect.AnnotatedElement;
 import java.util.ArrayList;
 import java.util.Arrays;
@@ -21,6 +17,9 @@ import java.util.Objects;
 import java.util.function.Function;
 import java.util.function.Supplier;
 import java.util.function.UnaryOperator;
+import tools.jackson.core.JsonToken;
+import tools.jackson.databind.node.ArrayNode;
+import tools.jackson.databind.node.ObjectNode;
 
 /** The codec of a JSON object with known members: a record, a state, or the arguments of a command. */
 public final class ObjectCodec extends Codec {
@@ -78,7 +77,7 @@ public final class ObjectCodec extends Codec {
     }
 
     @Override
-    Object read(Input in) throws IOException {
+    Object read(Input in) {
         in.expect(JsonToken.START_OBJECT, "an object");
         Object[] values = new Object[members.size()];
         Arrays.fill(values, OMITTED);

@@ -2,15 +2,15 @@ package io.troupe.internal.json;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
-import com.fasterxml.jackson.databind.JsonNode;
-import com.fasterxml.jackson.databind.node.ObjectNode;
-import com.fasterxml.jackson.databind.node.TextNode;
 import io.troupe.Personal;
 import io.troupe.internal.Arguments;
 import java.util.ArrayList;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Set;
+import tools.jackson.databind.JsonNode;
+import tools.jackson.databind.node.ObjectNode;
+import tools.jackson.databind.node.StringNode;
 
 /** Finds the fields of an event that are marked as personal, as Personal messages of work.proto. */
 public final class PersonalFields {
@@ -96,7 +96,7 @@ public final class PersonalFields {
                 add(personal, path, member.name());
             }
             textPath = personal != null && personal.standIn().isEmpty() ? path : null;
-            follow(TextNode.valueOf(member.name()), member.codec(), path);
+            follow(StringNode.valueOf(member.name()), member.codec(), path);
         }
         open.remove(members);
         Arguments.check(

@@ -1,9 +1,5 @@
 package io.troupe.internal.json;
 
-import com.fasterxml.jackson.core.JsonParser;
-import com.fasterxml.jackson.core.JsonToken;
-import com.fasterxml.jackson.databind.node.ObjectNode;
-import java.io.IOException;
 import java.math.BigDecimal;
 import java.math.MathContext;
 import java.net.URI;
@@ -23,6 +19,9 @@ import java.util.function.BiConsumer;
 import java.util.function.Function;
 import java.util.function.Predicate;
 import java.util.regex.Pattern;
+import tools.jackson.core.JsonParser;
+import tools.jackson.core.JsonToken;
+import tools.jackson.databind.node.ObjectNode;
 
 /** The codecs of numbers, booleans, and the values that are written as text. */
 final class Scalars {
@@ -82,7 +81,7 @@ final class Scalars {
     private Scalars() {}
 
     private interface Reader {
-        Object read(Input in) throws IOException;
+        Object read(Input in);
     }
 
     private static final class Scalar extends Codec {
@@ -99,7 +98,7 @@ final class Scalars {
         }
 
         @Override
-        Object read(Input in) throws IOException {
+        Object read(Input in) {
             return reader.read(in);
         }
 
@@ -132,7 +131,7 @@ final class Scalars {
             if (type != BigDecimal.class || !in.token().isNumeric()) {
                 in.expect(JsonToken.VALUE_STRING, what);
             }
-            String given = in.parser().getText().strip();
+            String given = in.parser().getString().strip();
             String text = !in.strict() && format.equals("date-time") ? Times.withoutNanoseconds(given) : given;
             if (!fits.test(text)) {
                 throw in.expected(what);
@@ -157,38 +156,38 @@ final class Scalars {
         return new UUID(HexFormat.fromHexDigitsToLong(digits, 0, 16), HexFormat.fromHexDigitsToLong(digits, 16, 32));
     }
 
-    private static String readText(Input in) throws IOException {
+    private static String readText(Input in) {
         in.expect(JsonToken.VALUE_STRING, "text");
-        return in.parser().getText();
+        return in.parser().getString();
     }
 
-    private static boolean readBoolean(Input in) throws IOException {
+    private static boolean readBoolean(Input in) {
         if (!in.token().isBoolean()) {
             throw in.expected("true or false");
         }
         return in.token() == JsonToken.VALUE_TRUE;
     }
 
-    private static long readLong(Input in) throws IOException {
+    private static long readLong(Input in) {
         JsonParser parser = in.parser();
         if (in.token() == JsonToken.VALUE_NUMBER_INT && parser.getNumberType() != JsonParser.NumberType.BIG_INTEGER) {
             return parser.getLongValue();
         }
         // From 2^53 on, a number with a point or an exponent may be a rounded float.
         boolean isExact = in.token() == JsonToken.VALUE_NUMBER_FLOAT
-                ? Math.abs(parser.getDoubleValue()) < SAFE
-                : DIGITS.matcher(parser.getText()).matches();
+                ? Math.abs(Double.parseDouble(parser.getString())) < SAFE
+                : DIGITS.matcher(parser.getString()).matches();
         if (!isExact) {
             throw in.expected("an integer of 64 bits, in plain digits from 2^53 on");
         }
         try {
-            return new BigDecimal(parser.getText()).longValueExact();
+            return new BigDecimal(parser.getString()).longValueExact();
         } catch (ArithmeticException | NumberFormatException e) {
             throw in.expected("an integer of 64 bits");
         }
     }
 
-    private static int readInt(Input in) throws IOException {
+    private static int readInt(Input in) {
         long value = readLong(in);
         if (value != (int) value) {
             throw in.expected("an integer of 32 bits");
@@ -205,8 +204,8 @@ final class Scalars {
         }
     }
 
-    private static double readDouble(Input in) throws IOException {
-        String text = in.parser().getText();
+    private static double readDouble(Input in) {
+        String text = in.parser().getString();
         double value = in.token().isNumeric() ? Double.parseDouble(text) : Double.NaN;
         boolean fits = Double.isFinite(value) && (value != 0 || !text.matches("[-0.]*[1-9].*"));
         if (fits && in.token() == JsonToken.VALUE_NUMBER_INT && Math.abs(value) >= SAFE) {

@@ -1,10 +1,10 @@
 package io.troupe.internal.json;
 
-import com.fasterxml.jackson.databind.node.ObjectNode;
 import io.troupe.internal.wire.Buffer;
 import java.util.HashMap;
 import java.util.Map;
 import java.util.function.Consumer;
+import tools.jackson.databind.node.ObjectNode;
 
 /** Collects the shapes and enums of one declaration, a Type of work.proto. */
 public final class Schema {
@@ -17,7 +17,7 @@ public final class Schema {
 
     /** Returns the name of a codec's shape, or an empty text if its values are not objects with known members. */
     public String shapeOf(Codec codec) {
-        return codec instanceof ObjectCodec ? codec.declare(this).get("type").asText() : "";
+        return codec instanceof ObjectCodec ? codec.declare(this).get("type").asString() : "";
     }
 
     ObjectNode named(Codec codec, String title, String list, Consumer<ObjectNode> define) {

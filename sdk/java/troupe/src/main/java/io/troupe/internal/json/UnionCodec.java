@@ -1,14 +1,13 @@
 package io.troupe.internal.json;
 
-import com.fasterxml.jackson.core.JsonToken;
-import com.fasterxml.jackson.databind.JsonNode;
-import com.fasterxml.jackson.databind.node.ArrayNode;
-import com.fasterxml.jackson.databind.node.ObjectNode;
 import io.troupe.internal.Arguments;
-import java.io.IOException;
 import java.util.HashMap;
 import java.util.LinkedHashMap;
 import java.util.Map;
+import tools.jackson.core.JsonToken;
+import tools.jackson.databind.JsonNode;
+import tools.jackson.databind.node.ArrayNode;
+import tools.jackson.databind.node.ObjectNode;
 
 /** The codec of a sealed interface of records, which a tag field tells apart. */
 final class UnionCodec extends Codec {
@@ -26,10 +25,10 @@ final class UnionCodec extends Codec {
     }
 
     @Override
-    Object read(Input in) throws IOException {
+    Object read(Input in) {
         in.expect(JsonToken.START_OBJECT, "an object");
         JsonNode tree = (JsonNode) Json.TREE.read(in);
-        Codec member = byTag.get(tree.path(tag).textValue());
+        Codec member = byTag.get(tree.path(tag).stringValue(null));
         if (member == null) {
             throw new Mismatch("expected one of " + String.join(", ", byTag.keySet())).within("." + tag);
         }

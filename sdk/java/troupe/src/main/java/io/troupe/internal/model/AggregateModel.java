@@ -1,6 +1,5 @@
 package io.troupe.internal.model;
 
-import com.fasterxml.jackson.databind.node.ObjectNode;
 import io.troupe.Aggregate;
 import io.troupe.Command;
 import io.troupe.CommandCall;
@@ -30,6 +29,7 @@ import java.util.Map;
 import java.util.Objects;
 import java.util.function.Function;
 import java.util.stream.Stream;
+import tools.jackson.databind.node.ObjectNode;
 
 /** What an aggregate's class declares: its state, commands, queries and events. */
 public final class AggregateModel {

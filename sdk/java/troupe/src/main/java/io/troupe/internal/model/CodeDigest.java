@@ -30,7 +30,8 @@ import java.util.regex.Pattern;
  */
 public final class CodeDigest {
     private static final Pattern PLATFORM = Pattern.compile(
-            "(java|javax|jdk|sun|kotlin|scala|org/slf4j|com/fasterxml|io/troupe/internal)/.*|io/troupe/[^/]*|\\[.*");
+            "(java|javax|jdk|sun|kotlin|scala|org/slf4j|com/fasterxml|tools/jackson|io/troupe/internal)/.*"
+                    + "|io/troupe/[^/]*|\\[.*");
     private static final Pattern DESCRIPTOR = Pattern.compile("L([^;<>().:\\[ ]+)[;<]");
 
     private final MessageDigest hash;

@@ -1,6 +1,5 @@
 package io.troupe.internal.model;
 
-import com.fasterxml.jackson.databind.JsonNode;
 import io.troupe.Changed;
 import io.troupe.Deleted;
 import io.troupe.Follows;
@@ -25,6 +24,7 @@ import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
+import tools.jackson.databind.JsonNode;
 
 /** What a process manager, projection or subscription follows, and which method handles each event. */
 public final class ConsumerModel {
@@ -104,7 +104,12 @@ public final class ConsumerModel {
         }
         found.removeIf(event -> !wanted.isAssignableFrom(event));
         Arguments.check(
-                !found.isEmpty(), "%s: %s is not an event of %s", label, wanted.getSimpleName(), decoder.types());
+                !found.isEmpty(),
+                "%s: %s is not an event of %s%s",
+                label,
+                wanted.getSimpleName(),
+                decoder.types(),
+                wanted.getName().startsWith("com.fasterxml.") ? "; use " + JsonNode.class.getName() : "");
         for (Class<?> event : found) {
             Arguments.check(
                     handlers.put(event, method) == null, "%s has two @On methods for %s", name, event.getSimpleName());

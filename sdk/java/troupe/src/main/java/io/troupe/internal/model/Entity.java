@@ -1,6 +1,5 @@
 package io.troupe.internal.model;
 
-import com.fasterxml.jackson.databind.JsonNode;
 import io.troupe.Code;
 import io.troupe.Command;
 import io.troupe.Context;
@@ -19,6 +18,7 @@ import java.util.Collection;
 import java.util.Map;
 import java.util.Random;
 import java.util.SplittableRandom;
+import tools.jackson.databind.JsonNode;
 
 /**
  * One entity's state, which runs commands and applies events. The worker and the test kit share it. After any

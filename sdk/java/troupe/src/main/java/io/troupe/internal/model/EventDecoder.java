@@ -1,6 +1,5 @@
 package io.troupe.internal.model;
 
-import com.fasterxml.jackson.databind.JsonNode;
 import io.troupe.Changed;
 import io.troupe.Deleted;
 import io.troupe.Stored;
@@ -12,6 +11,7 @@ import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.stream.Stream;
+import tools.jackson.databind.JsonNode;
 
 /** Decodes stored events: as records if their aggregate's class is known, and otherwise as JsonNode. */
 public final class EventDecoder {
@@ -63,7 +63,7 @@ public final class EventDecoder {
         }
         if (payload.length > 3 && payload[2] == 'u' && payload[3] == 'n') {
             JsonNode tree = Json.parse(payload);
-            Arguments.check(tree.size() > 1 || !tree.path("unreadable").isTextual(), "%s", tree.path("unreadable"));
+            Arguments.check(tree.size() > 1 || !tree.path("unreadable").isString(), "%s", tree.path("unreadable"));
         }
         if (model == null) {
             return Json.parse(payload);

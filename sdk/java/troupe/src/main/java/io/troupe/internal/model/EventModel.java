@@ -1,6 +1,5 @@
 package io.troupe.internal.model;
 
-import com.fasterxml.jackson.databind.node.ObjectNode;
 import io.troupe.Context;
 import io.troupe.Event;
 import io.troupe.Inline;
@@ -22,6 +21,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.TreeMap;
 import java.util.stream.Stream;
+import tools.jackson.databind.node.ObjectNode;
 
 /** An event's record, with its stored name, versions and evolve method. */
 public final class EventModel {
@@ -52,6 +52,11 @@ public final class EventModel {
         version = options == null ? 1 : options.version();
         tags = options == null ? List.of() : List.of(options.tags());
         for (Method method : Reflection.methods(type, Upcast.class)) {
+            Arguments.check(
+                    method.getParameterCount() == 1 && method.getParameterTypes()[0].isAssignableFrom(ObjectNode.class),
+                    "%s: an upcaster takes a %s",
+                    Reflection.label(method),
+                    ObjectNode.class.getName());
             Arguments.check(
                     upcasters.put(method.getAnnotation(Upcast.class).from(), method) == null,
                     "%s has two upcasters from one version",

@@ -1,7 +1,5 @@
 package io.troupe.internal.model;
 
-import com.fasterxml.jackson.databind.JsonNode;
-import com.fasterxml.jackson.databind.node.ValueNode;
 import io.troupe.internal.Arguments;
 import io.troupe.internal.Reflection;
 import io.troupe.internal.json.Codec;
@@ -29,6 +27,8 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.function.Function;
 import java.util.stream.Stream;
 import java.util.stream.StreamSupport;
+import tools.jackson.databind.JsonNode;
+import tools.jackson.databind.node.ValueNode;
 
 /** Checks that a snapshot restores a state that behaves like the original, which equal JSON does not show. */
 final class Snapshots {

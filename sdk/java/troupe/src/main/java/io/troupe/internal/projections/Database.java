@@ -182,7 +182,7 @@ public final class Database implements Sql, AutoCloseable {
             throw new IllegalArgumentException(value.getClass().getName() + " is not a value of SQL; pass its fields");
         }
         if (value instanceof Enum<?> || isSqlite && value instanceof Instant) {
-            return Json.parse(Json.bytes(value)).asText();
+            return Json.parse(Json.bytes(value)).asString();
         }
         return value instanceof Instant time ? time.atOffset(ZoneOffset.UTC) : value;
     }

@@ -1,6 +1,5 @@
 package io.troupe.internal.projections;
 
-import com.fasterxml.jackson.databind.JsonNode;
 import io.troupe.Code;
 import io.troupe.internal.json.Json;
 import io.troupe.internal.model.ConsumerModel;
@@ -12,6 +11,7 @@ import java.util.Deque;
 import java.util.Map;
 import java.util.Optional;
 import java.util.concurrent.ConcurrentLinkedDeque;
+import tools.jackson.databind.JsonNode;
 
 /** Asks the clusters of this process's open clients about their event history, and why a projection has stopped. */
 public final class Histories {
@@ -64,13 +64,13 @@ public final class Histories {
     }
 
     private static String describeStop(JsonNode listed) {
-        String state = listed.path("state").asText();
+        String state = listed.path("state").asString();
         String text = "; its " + (listed.path("rebuilding").asBoolean() ? "rebuild's " : "")
                 + "state is \"" + state + "\"";
         // In any other state, the event and the error are of the past.
         if (state.equals("stopped") || state.equals("stalled")) {
-            String at = listed.path("stopped_at").asText();
-            String error = listed.path("error").asText();
+            String at = listed.path("stopped_at").asString();
+            String error = listed.path("error").asString();
             text += (at.isEmpty() ? "" : " at " + at) + (error.isEmpty() ? "" : ", with the error: " + error);
         }
         return state.equals("running") ? "" : text;

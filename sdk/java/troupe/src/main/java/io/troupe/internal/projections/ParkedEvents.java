@@ -2,8 +2,6 @@ package io.troupe.internal.projections;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
-import com.fasterxml.jackson.databind.JsonNode;
-import com.fasterxml.jackson.databind.node.ObjectNode;
 import io.troupe.Changed;
 import io.troupe.Refused;
 import io.troupe.Stored;
@@ -16,6 +14,8 @@ import java.util.HexFormat;
 import java.util.List;
 import java.util.Map;
 import java.util.stream.Stream;
+import tools.jackson.databind.JsonNode;
+import tools.jackson.databind.node.ObjectNode;
 
 /** Keeps a projection's dead letters, and carries out an operator's orders about them. */
 final class ParkedEvents {
@@ -55,12 +55,12 @@ final class ParkedEvents {
         Buffer event = new Buffer();
         JsonNode envelope = row.get("envelope");
         NUMBERS.forEach((name, field) -> event.number(field, row.path(name).asLong()));
-        TEXTS.forEach((name, field) -> event.text(field, row.path(name).asText()));
-        ENVELOPE.forEach((name, field) -> event.text(field, envelope.path(name).asText()));
-        event.bytes(10, HexFormat.of().parseHex(envelope.path("commandId").asText()))
+        TEXTS.forEach((name, field) -> event.text(field, row.path(name).asString()));
+        ENVELOPE.forEach((name, field) -> event.text(field, envelope.path(name).asString()));
+        event.bytes(10, HexFormat.of().parseHex(envelope.path("commandId").asString()))
                 .number(18, envelope.path("togetherEvents").asLong())
                 .number(20, envelope.path("dataVersion").asLong());
-        envelope.path("tags").forEach(tag -> event.text(11, tag.asText()));
+        envelope.path("tags").forEach(tag -> event.text(11, tag.asString()));
         return new Message(event.text(16, envelope.has("metadata") ? Json.text(envelope.get("metadata")) : "")
                 .toArray());
     }
@@ -113,7 +113,7 @@ final class ParkedEvents {
         Refused.require(
                 isOne
                         ? arguments.has("shard") && arguments.has("offset")
-                        : verb.equals("redrive") || arguments.path("all").booleanValue(),
+                        : verb.equals("redrive") || arguments.path("all").booleanValue(false),
                 verb + " needs the `shard` and `offset` of one event, or `all`");
         Refused.require(
                 !isOne || !db.transaction(() -> read("event", keyOf(arguments))).isEmpty(), "no such event is parked");
@@ -137,7 +137,7 @@ final class ParkedEvents {
         List<JsonNode> shown = new ArrayList<>();
         int bytes = 0;
         for (ObjectNode row : read("events", limit)) {
-            byte[] payload = row.get("payload").asText().getBytes(UTF_8);
+            byte[] payload = row.get("payload").asString().getBytes(UTF_8);
             row.remove("envelope");
             row.set("payload", payload.length < REPLY_BYTES / 10 ? Json.parse(payload) : null);
             bytes += Json.bytes(row).length;

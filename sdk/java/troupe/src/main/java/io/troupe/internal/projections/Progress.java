@@ -2,7 +2,6 @@ package io.troupe.internal.projections;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
-import com.fasterxml.jackson.databind.JsonNode;
 import io.troupe.Code;
 import io.troupe.Position;
 import io.troupe.Projection;
@@ -10,6 +9,7 @@ import io.troupe.TroupeException;
 import io.troupe.internal.Arguments;
 import io.troupe.internal.json.Json;
 import java.util.List;
+import tools.jackson.databind.JsonNode;
 
 /** Reads feed positions, and how far a projection's tables have come, and asks for rebuilds. */
 public final class Progress {
@@ -54,7 +54,7 @@ public final class Progress {
         }
         boolean isThere = state.at("/live/version").asInt() >= version
                 && offset(stored.split("\\."), position.shard()) >= position.offset();
-        String gone = state.at("/gone/position").asText().equals(stored) ? state.at("/gone/why").asText() : "";
+        String gone = state.at("/gone/position").asString().equals(stored) ? state.at("/gone/why").asString() : "";
         // A worker of another cluster may have left or removed the note, so the cluster's response counts more.
         if (!stored.isEmpty() && (isThere || isSlow || !gone.isEmpty())) {
             gone = Histories.whyGone(model.consumer(), stored).orElse(gone);
@@ -69,7 +69,7 @@ public final class Progress {
     public static String whyBehind(ProjectionModel model, Position position) {
         String why;
         try (Database db = new Database(model.connect())) {
-            String database = new Scripts(model, db).identity(state(db, model.name()).path("id").asText());
+            String database = new Scripts(model, db).identity(state(db, model.name()).path("id").asString());
             why = Histories.whyStopped(model.name(), database, position.toString());
         } catch (SqlFailure noTables) {
             why = "";
@@ -109,7 +109,7 @@ public final class Progress {
             Arguments.check(
                     version < options.version() || !newest.has("types") || isSame(claim, newest),
                     "projection %s: in this database the name belongs to another one, of %s",
-                    name, newest.path("source").asText());
+                    name, newest.path("source").asString());
             db.update(
                     "INSERT INTO troupe_projections VALUES (?, ?)"
                             + " ON CONFLICT (name) DO UPDATE SET state = excluded.state",
@@ -119,7 +119,7 @@ public final class Progress {
 
     private static boolean isSame(JsonNode mine, JsonNode other) {
         boolean isRelated = (mine.get("tables").isEmpty() || other.path("tables").isEmpty())
-                && List.of("", mine.get("source").asText()).contains(other.path("source").asText());
+                && List.of("", mine.get("source").asString()).contains(other.path("source").asString());
         for (JsonNode table : mine.get("tables")) {
             isRelated |= other.path("tables").toString().contains(table.toString());
         }

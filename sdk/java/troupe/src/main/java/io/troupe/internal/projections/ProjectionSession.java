@@ -1,7 +1,5 @@
 package io.troupe.internal.projections;
 
-import com.fasterxml.jackson.databind.JsonNode;
-import com.fasterxml.jackson.databind.node.ObjectNode;
 import io.troupe.Code;
 import io.troupe.TroupeException;
 import io.troupe.internal.Threads;
@@ -19,6 +17,8 @@ import java.util.Map;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.stream.IntStream;
+import tools.jackson.databind.JsonNode;
+import tools.jackson.databind.node.ObjectNode;
 
 /** Writes one generation of a projection's tables. When its plan changes, another session replaces it. */
 final class ProjectionSession extends DeliverySession {
@@ -62,7 +62,7 @@ final class ProjectionSession extends DeliverySession {
 
     ObjectNode facts(boolean isLook) {
         return Json.object()
-                .put("cluster", plan.path("cluster").asText())
+                .put("cluster", plan.path("cluster").asString())
                 .put("generation", plan.path("generation").asLong(1))
                 .put("gone", gone)
                 .put("caughtUp", isLook && caughtUp.getAndSet(false));
@@ -118,8 +118,8 @@ final class ProjectionSession extends DeliverySession {
     }
 
     private Start readStart() {
-        if (!plan.path("problem").asText().isEmpty()) {
-            return new Start("", plan.get("problem").asText());
+        if (!plan.path("problem").asString().isEmpty()) {
+            return new Start("", plan.get("problem").asString());
         }
         String unconnected = isRebuild && !plan.get("writer").has("file") ? connectionProblem() : "";
         if (!unconnected.isEmpty()) {
@@ -139,7 +139,7 @@ final class ProjectionSession extends DeliverySession {
 
     @Override
     protected Message enter(Buffer fields) {
-        if (plan.path("problem").asText().isEmpty()) {
+        if (plan.path("problem").asString().isEmpty()) {
             JsonNode nodes = Json.parse(insistOn(() -> ProjectionWorker.task(Map.of("task", "identify")))
                     .payload());
             if (!nodes.get("cluster").equals(plan.get("cluster"))) {
@@ -155,8 +155,8 @@ final class ProjectionSession extends DeliverySession {
         if (generation > 1 && new Message(fields.toArray()).has(9)) {
             fields.element(9, 0).number(10, plan.path("createdMs").asLong());
         }
-        fields.text(5, plan.path("source").asText())
-                .text(13, plan.path("database").asText())
+        fields.text(5, plan.path("source").asString())
+                .text(13, plan.path("database").asString())
                 .number(14, generation);
         fields.flag(15, isRebuild)
                 .text(16, start.position)

@@ -1,7 +1,5 @@
 package io.troupe.internal.projections;
 
-import com.fasterxml.jackson.databind.JsonNode;
-import com.fasterxml.jackson.databind.node.ObjectNode;
 import io.troupe.Code;
 import io.troupe.TroupeException;
 import io.troupe.internal.Failures;
@@ -25,6 +23,8 @@ import java.util.concurrent.TimeUnit;
 import java.util.stream.StreamSupport;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
+import tools.jackson.databind.JsonNode;
+import tools.jackson.databind.node.ObjectNode;
 
 /** Runs a projection. A node says which sessions it needs, and which SQL (docs/projection-protocol.md). */
 public final class ProjectionWorker extends Follower {
@@ -85,16 +85,16 @@ public final class ProjectionWorker extends Follower {
             response = ask(request);
         }
         for (JsonNode line : response.path("log")) {
-            switch (line.get(0).asText()) {
-                case "info" -> LOG.info(line.get(1).asText());
-                case "warning" -> LOG.warn(line.get(1).asText());
-                default -> LOG.error(line.get(1).asText());
+            switch (line.get(0).asString()) {
+                case "info" -> LOG.info(line.get(1).asString());
+                case "warning" -> LOG.warn(line.get(1).asString());
+                default -> LOG.error(line.get(1).asString());
             }
         }
         if (!response.has("error")) {
             return response;
         }
-        String error = response.get("error").asText();
+        String error = response.get("error").asString();
         boolean isFatal = response.path("fatal").asBoolean();
         throw isFatal || response.path("busy").asBoolean()
                 ? new TroupeException(isFatal ? Code.BAD_REQUEST : Code.BUSY, error)
@@ -147,9 +147,9 @@ public final class ProjectionWorker extends Follower {
                 || lastLook.path("again").asBoolean()) {
             JsonNode seen = perform("look", sessions, Collections.singletonMap("memory", lastLook.get("memory")));
             if (before == null || !seen.get("id").equals(lastLook.get("id"))) {
-                database = scripts.identity(seen.get("id").asText());
+                database = scripts.identity(seen.get("id").asString());
             }
-            warn(seen.path("note").asText());
+            warn(seen.path("note").asString());
             lastLook = seen;
             isOwned = seen.get("owned").asBoolean();
             plans = StreamSupport.stream(seen.get("plans").spliterator(), false)

@@ -1,6 +1,5 @@
 package io.troupe.internal.projections;
 
-import com.fasterxml.jackson.databind.JsonNode;
 import io.troupe.internal.Arguments;
 import io.troupe.internal.Environment;
 import io.troupe.internal.Failures;
@@ -14,6 +13,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import java.util.stream.Stream;
+import tools.jackson.databind.JsonNode;
 
 /** Runs the SQL that a node sends for a projection's tables (docs/projection-protocol.md). */
 record Scripts(ProjectionModel model, Database db) {
@@ -39,7 +39,7 @@ record Scripts(ProjectionModel model, Database db) {
 
     static Path rebuildFile(JsonNode path) {
         return Path.of(
-                Arguments.matching("the file of a rebuild", path.asText(), ".*-troupe_rebuild_[0-9a-f_]+(-[a-z]+)?"));
+                Arguments.matching("the file of a rebuild", path.asString(), ".*-troupe_rebuild_[0-9a-f_]+(-[a-z]+)?"));
     }
 
     static Database openFile(JsonNode path) {
@@ -53,7 +53,7 @@ record Scripts(ProjectionModel model, Database db) {
             script.path("remove").forEach(path -> rebuildFile(path).toFile().delete());
             if (script.has("list")) {
                 return Map.of(
-                        "rows", List.of(rebuildsOf(new File(script.get("list").asText()))));
+                        "rows", List.of(rebuildsOf(new File(script.get("list").asString()))));
             }
             try (Database other = script.has("file") ? openFile(script.get("file")) : null) {
                 return Map.of("rows", new Scripts(model, other == null ? db : other).transaction(script));
@@ -96,7 +96,7 @@ record Scripts(ProjectionModel model, Database db) {
                 step(step, results);
             } catch (RuntimeException e) {
                 throw step.has("blame") && !SqlFailure.isContention(e)
-                        ? new CheckFailed("unfit", step.get("blame").asText() + ": " + e.getMessage())
+                        ? new CheckFailed("unfit", step.get("blame").asString() + ": " + e.getMessage())
                         : e;
             }
         }
@@ -105,10 +105,10 @@ record Scripts(ProjectionModel model, Database db) {
 
     private void step(JsonNode step, List<Object> results) {
         if (step.has("own")) {
-            model.own(step.get("own").asText()).forEach(db::define);
+            model.own(step.get("own").asString()).forEach(db::define);
             return;
         }
-        String given = step.get("sql").asText();
+        String given = step.get("sql").asString();
         for (String sql : step.has("each") ? db.column(given) : List.of(given)) {
             List<List<String>> rows = db.execute(sql).stream()
                     .map(row -> row.stream()
@@ -116,7 +116,7 @@ record Scripts(ProjectionModel model, Database db) {
                             .toList())
                     .toList();
             if (step.has("check") && !rows.isEmpty()) {
-                throw new CheckFailed(step.get("check").asText(), rows.get(0).get(0));
+                throw new CheckFailed(step.get("check").asString(), rows.get(0).get(0));
             }
             if (step.has("rows")) {
                 results.add(rows);

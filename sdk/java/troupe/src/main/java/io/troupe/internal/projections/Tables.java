@@ -1,6 +1,5 @@
 package io.troupe.internal.projections;
 
-import com.fasterxml.jackson.databind.JsonNode;
 import io.troupe.Stored;
 import io.troupe.internal.Failures;
 import io.troupe.internal.model.ConsumerModel;
@@ -12,6 +11,7 @@ import java.util.List;
 import java.util.Objects;
 import java.util.stream.Collectors;
 import java.util.stream.Stream;
+import tools.jackson.databind.JsonNode;
 
 /** Applies events to one generation of a projection's tables, with the statements that the node has given. */
 record Tables(ProjectionModel model, Database db, JsonNode writer) {
@@ -42,7 +42,7 @@ record Tables(ProjectionModel model, Database db, JsonNode writer) {
     }
 
     String sql(String name) {
-        return writer.get(name).asText();
+        return writer.get(name).asString();
     }
 
     void steps(String name) {

@@ -7,7 +7,6 @@ import io.troupe.Saga;
 import io.troupe.internal.Arguments;
 import io.troupe.internal.Failures;
 import io.troupe.internal.Reflection;
-import io.troupe.internal.Threads;
 import io.troupe.internal.model.ConsumerModel;
 import io.troupe.internal.model.EventDecoder;
 import io.troupe.internal.wire.Buffer;
@@ -23,7 +22,6 @@ import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
-import java.util.concurrent.Executor;
 import java.util.concurrent.Semaphore;
 import java.util.function.BooleanSupplier;
 import java.util.function.Supplier;
@@ -39,11 +37,6 @@ import org.slf4j.LoggerFactory;
  * one thread runs at a time, and all branches that can go on do so, oldest first, before the next outcome.
  */
 public final class Execution implements Runnable {
-    static final Executor THREADS = Threads.lightweight(true);
-
-    /** The branches of started runs do not queue behind a backlog of new runs. */
-    private static final Executor BRANCH_THREADS = Threads.lightweight(false);
-
     private static final Logger LOG = LoggerFactory.getLogger(Execution.class);
     private static final int RESULT_BYTES_MAX = 128 << 10;
     private static final int BRANCHES_MAX = 1000;
@@ -252,7 +245,7 @@ public final class Execution implements Runnable {
         branch.undoesForParent = current.isUndoing();
         branch.isCancelled = current.isCancelled && isCancelDue();
         handle.isObserved = branch.isCancelled;
-        BRANCH_THREADS.execute(() -> runBranch(branch, handle, body));
+        Thread.startVirtualThread(() -> runBranch(branch, handle, body));
         adopt(handle);
         branches.add(handle);
         unfinished.put(handle, branch);

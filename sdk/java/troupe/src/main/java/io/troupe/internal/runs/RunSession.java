@@ -179,7 +179,7 @@ final class RunSession {
             }
             Optional.ofNullable(byTrigger.put(trigger, this)).ifPresent(Run::drop);
             runs.put(number, this);
-            Execution.THREADS.execute(() -> {
+            Thread.startVirtualThread(() -> {
                 if (!isDropped) {
                     execution.run();
                     drop();

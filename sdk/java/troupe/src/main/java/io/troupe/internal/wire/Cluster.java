@@ -1,6 +1,5 @@
 package io.troupe.internal.wire;
 
-import com.fasterxml.jackson.databind.JsonNode;
 import io.troupe.Code;
 import io.troupe.internal.Threads;
 import io.troupe.internal.json.Json;
@@ -16,6 +15,7 @@ import java.util.concurrent.ThreadLocalRandom;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicReference;
 import java.util.stream.Stream;
+import tools.jackson.databind.JsonNode;
 
 /**
  * Sends calls to a cluster, with retries and failover as docs/protocol.md specifies. Any thread may use it.
@@ -158,8 +158,8 @@ public final class Cluster implements AutoCloseable {
         Set<Address> found = new LinkedHashSet<>(endpoint.seeds());
         for (JsonNode member : members) {
             try {
-                if (!member.path("state").asText().equals("left")) {
-                    found.add(endpoint.follow(member.path("rpc").asText()));
+                if (!member.path("state").asString().equals("left")) {
+                    found.add(endpoint.follow(member.path("rpc").asString()));
                 }
             } catch (IllegalArgumentException unusable) {
                 // The other nodes forward to this one.

@@ -1,7 +1,5 @@
 package io.troupe.internal.worker;
 
-import com.fasterxml.jackson.databind.JsonNode;
-import com.fasterxml.jackson.databind.node.ObjectNode;
 import io.troupe.Code;
 import io.troupe.TroupeException;
 import io.troupe.internal.Arguments;
@@ -26,6 +24,8 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.stream.Collectors;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
+import tools.jackson.databind.JsonNode;
+import tools.jackson.databind.node.ObjectNode;
 
 /**
  * Keeps a session with each node of the cluster. Each address has a thread for a direct session, and each node one for
