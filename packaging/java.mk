@@ -10,10 +10,11 @@ JAVA_SDK := sdk/java
 JAVA_OUT := build/java
 MVN      ?= mvn
 MAVEN_REPOSITORY ?= $(HOME)/.m2/repository
-# A build is too short for the optimizing compiler to pay off.
-JAVA_MVN  = MAVEN_OPTS="-XX:TieredStopAtLevel=1 $$MAVEN_OPTS" $(MVN) -B -q -f $(JAVA_SDK)
+# A build is too short for the optimizing compiler or a concurrent collector to pay off.
+JAVA_QUICK := -XX:TieredStopAtLevel=1 -XX:+UseSerialGC
+JAVA_MVN  = MAVEN_OPTS="$(JAVA_QUICK) $$MAVEN_OPTS" $(MVN) -B -q -f $(JAVA_SDK)
 JAVA_SOURCES := $(shell find $(JAVA_SDK) -name target -prune -o -type f -print 2>/dev/null)
-JAVAC         = javac -cp '$(JAVA_OUT)/lib/*' -processor io.troupe.processor.TroupeProcessor -d $(@D)
+JAVAC         = javac $(JAVA_QUICK:%=-J%) -cp '$(JAVA_OUT)/lib/*' -processor io.troupe.processor.TroupeProcessor -d $(@D)
 JAVA_COLLECT  = rm -rf $(JAVA_OUT)/lib && mkdir -p $(JAVA_OUT) && \
   cp -r $(JAVA_SDK)/troupe-testing/target/dependency $(JAVA_OUT)/lib && \
   cp $(JAVA_SDK)/troupe-testing/target/troupe-testing-$(VERSION).jar $(JAVA_OUT)/lib/troupe-testing.jar && touch $(JAVA_OUT)/lib.ok

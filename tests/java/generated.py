@@ -9,6 +9,8 @@ sys.path.append(str(ROOT / "tests/integration"))
 from generated_clients import Aggregates  # noqa: E402
 from node import troupe  # noqa: E402
 
+QUICK = "-XX:TieredStopAtLevel=1"
+
 
 class Generated(Aggregates):
     def generate(self, code, words):
@@ -18,9 +20,10 @@ class Generated(Aggregates):
         self.generate(0, "odd basket account parcel notebook --package com.shop --out src.d/java")
         sources = map(str, Path(self.folder, "src.d/java/com/shop").iterdir())
         path = f"classes:{ROOT}/build/java/lib/*"
-        self.exits(0, "javac", "-cp", path, "-encoding", "ascii", "-Xlint:all,-processing,-path", "-Werror", "-d",
-                   "classes", "-processor", "io.troupe.processor.TroupeProcessor", "Caller.java", *sources)
-        self.exits(0, "java", "-cp", path, "Caller")
+        self.exits(0, "javac", f"-J{QUICK}", "-cp", path, "-encoding", "ascii", "-Xlint:all,-processing,-path",
+                   "-Werror", "-d", "classes", "-processor", "io.troupe.processor.TroupeProcessor", "Caller.java",
+                   *sources)
+        self.exits(0, "java", QUICK, "-cp", path, "Caller")
 
     def test_check_writes_nothing_and_no_other_file_is_overwritten(self):
         self.assertIn("out of date", self.generate(1, "--package a --out checked --check"))

@@ -164,7 +164,8 @@ class StarterTest {
     @Test
     void warnsOfCachedIdsFromASequenceThatSetupCreates(@TempDir Path directory) throws IOException {
         Path log = directory.resolve("log");
-        start(bed.node().url(), WithJpa.class, 3, "logging.level.io.troupe=warn", "logging.file.name=" + log).close();
+        start(bed.node().url(), WithJpa.class, 3, "logging.level.io.troupe=warn", "logging.file.name=" + log,
+                "logging.threshold.console=off").close();
         var warnings = Files.readAllLines(log).stream().filter(line -> line.contains("allocationSize")).toList();
         assertEquals(1, warnings.size(), warnings::toString);
         assertTrue(warnings.get(0).contains("the ids of " + Cached.class.getName()), warnings::toString);

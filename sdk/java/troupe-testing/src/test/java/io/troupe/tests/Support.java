@@ -35,8 +35,13 @@ final class Support {
         }
     }
 
+    /** Polls with backoff, because many conditions start a process. */
     static void until(String what, BooleanSupplier condition) {
-        assertTrue(Threads.await(condition, PATIENCE.toMillis()), what);
+        long deadlineMs = Threads.nowMs() + PATIENCE.toMillis();
+        for (int polls = 0; !condition.getAsBoolean(); polls++) {
+            assertTrue(Threads.nowMs() < deadlineMs && !Thread.currentThread().isInterrupted(), what);
+            Threads.pause(Threads.backoffMs(Math.min(polls, 4)));
+        }
     }
 
     static void contains(String part, String text) {
