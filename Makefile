@@ -50,8 +50,14 @@ hash  := \#
 VERSION := 0.24.0
 PREFIX ?= /usr/local
 DESTDIR ?=
-# For tests and benchmarks the system's goes before a version manager's, which is seldom built as fast.
-PYTHON ?= $(firstword $(wildcard /usr/bin/python3) python3)
+# packaging/runtimes.sh fills these directories.
+PYTHON := $(CURDIR)/build/venv/bin/python
+export PATH := $(CURDIR)/build/venv/bin:$(CURDIR)/build/runtimes/bin:$(PATH)
+# Goals that only build use all cores, unless the caller has given -j.
+BUILD_GOALS := all trouped troupe tools libraries typescript java check check-build stress lint tidy build/%
+ifeq ($(filter-out $(BUILD_GOALS),$(MAKECMDGOALS))$(findstring -j,$(shell echo "$$MAKEFLAGS")),)
+MAKEFLAGS += -j$(shell nproc)
+endif
 
 # Bottom to top. A module may include headers of the modules to its left, never to its right.
 MODULES := runtime proto persistence actors sharding
@@ -76,32 +82,35 @@ PACKAGES := libprotobuf-c rocksdb libuv jansson sqlite3 libpq openssl zlib libzs
 FOUND    := $(sort $(shell ask() { $(PKG_CONFIG) --cflags-only-I --libs-only-L "$$@" 2>/dev/null; }; \
             ask $(PACKAGES) || for package in $(PACKAGES); do ask $$package; done))
 INCLUDES := -I. -Iproto/include -I$(GEN) $(patsubst -I%,-isystem %,$(filter -I%,$(FOUND)))
-STD      := -std=c11 -D_GNU_SOURCE $(INCLUDES) $(CPPFLAGS)
+STD      := -std=c23 -D_GNU_SOURCE $(INCLUDES) --embed-dir=. $(CPPFLAGS)
 WARN     := -Wall -Wextra -Wshadow -Wconversion -Wstrict-prototypes \
             -Wmissing-prototypes -Wold-style-definition -Wvla -Wundef -Wcast-align \
             -Wwrite-strings -Wformat=2 -Wimplicit-fallthrough -fno-common
-# Lines are all that a sanitizer's report needs, and a fifth of the compiler's time less. .ci/run sets LINES_ONLY.
-DEBUGGER := $(if $(filter asan tsan ubsan cov,$(V))$(LINES_ONLY),-g1,-g) -fno-omit-frame-pointer
+# A backtrace or a profile needs only lines, which saves a fifth of the compiler's time. CFLAGS=-g adds the variables.
+DEBUGGER := $(if $(filter debug,$(V)),-g,-g1) -fno-omit-frame-pointer
 LIBS     := $(filter -L%,$(FOUND)) \
             -lprotobuf-c -lrocksdb -luv -lnng -ljansson -lsqlite3 -lpq -lssl -lcrypto -lz -lzstd -llz4 \
             -lcurl -lexpat -ldl -lpthread -lm
 
-CC_debug      := gcc
-CC_release    := gcc
-CC_asan       := clang
-CC_tsan       := clang
-CC_ubsan      := clang
-CC_cov        := clang
+# GCC 16 if the machine has it. Debian 12 does not, but packaging/deps.sh can install clang 22 there.
+CLANG := clang-22
+C23   := $(shell for cc in gcc gcc-16; do [ "$$($$cc -dumpversion | cut -d. -f1)" -ge 16 ] && echo $$cc && exit; \
+         done 2>/dev/null; echo $(CLANG))
+CC_debug      := $(C23)
+CC_release    := $(C23)
+CC_asan       := $(CLANG)
+CC_tsan       := $(CLANG)
+CC_ubsan      := $(CLANG)
+CC_cov        := $(CLANG)
 CFLAGS_debug   := -O0 -DRT_DEBUG
 # -flto gains nothing measurable, and takes a minute for each program.
 CFLAGS_release  = -O2 -fPIE $(HARDENING)
 LDFLAGS_release := -pie -Wl,-z,relro,-z,now
 # Of unit tests and fuzzers alike: what guides those costs the tests little, and a second build a lot.
-# That NULL + 0 is an overflow is clang's view alone, and no longer the standard's.
-CFLAGS_asan    := -O1 -DRT_DEBUG -fsanitize=fuzzer-no-link,address,undefined -fno-sanitize=pointer-overflow \
-                  -fno-sanitize-recover=all
+CFLAGS_asan    := -O1 -DRT_DEBUG -fsanitize=fuzzer-no-link,address,undefined -fno-sanitize-recover=all
 # Many test programs are linked in each of these, which the usual linker takes a minute for.
-LDFLAGS_debug  := $(if $(wildcard /usr/bin/ld.gold),-fuse-ld=gold)
+FAST_LINKER    := $(if $(wildcard /usr/bin/ld.gold),-fuse-ld=gold)
+LDFLAGS_debug  := $(FAST_LINKER)
 LDFLAGS_asan   := -fuse-ld=lld
 LDFLAGS_tsan   := -fuse-ld=lld
 CFLAGS_tsan    := -O1 -DRT_DEBUG -fsanitize=thread
@@ -113,18 +122,13 @@ endif
 ifeq ($(origin CC),default)
 CC := $(CC_$(V))
 endif
-ifneq ($(findstring clang,$(CC)),)
-WARN += -Wno-gnu-zero-variadic-macro-arguments
-else
+ifeq ($(findstring clang,$(CC)),)
 WARN += -Wlogical-op -Wduplicated-cond
 endif
-# Expands to the first of the given flags that the compiler accepts for its target without a warning.
-probe = $(shell for flag in $(1); do echo '$(hash)include <errno.h>' | \
-	$(CC) -O2 -Werror -U_FORTIFY_SOURCE $$flag -fsyntax-only -x c - 2>/dev/null && echo $$flag && break; done)
-ifeq ($(V),release)
-HARDENING := -U_FORTIFY_SOURCE $(call probe,-D_FORTIFY_SOURCE=3 -D_FORTIFY_SOURCE=2) -fstack-protector-strong \
-             $(call probe,-fstack-clash-protection) $(call probe,-fcf-protection -mbranch-protection=standard)
-endif
+BRANCHES_x86_64  := -fcf-protection
+BRANCHES_aarch64 := -mbranch-protection=standard
+HARDENING := -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=3 -fstack-protector-strong -fstack-clash-protection \
+             $(BRANCHES_$(firstword $(subst -, ,$(shell $(CC) -dumpmachine 2>/dev/null))))
 # .ci/run sets WERROR=-Werror. For users a new compiler's new warning is no reason to stop.
 WERROR ?=
 ALL_CFLAGS  = $(STD) $(WARN) $(DEBUGGER) $(PIC) $(CFLAGS_$(V)) $(CFLAGS)
@@ -137,7 +141,8 @@ UNFUZZED := tests/unit/% tests/support/% tests/clustersim/% runtime/sched/% cmd/
            $(foreach d,cluster node services recover repair region feed find,sharding/$(d)/%)
 CHEAPER = $(and $(filter asan tsan,$(V)),$(filter-out $(HOT),$*),-O0) \
           $(and $(filter asan,$(V)),$(filter $(UNFUZZED),$*),-fno-sanitize=fuzzer-no-link) \
-          $(and $(filter tsan,$(V)),$(filter-out tests/stress/%,$*),-w)
+          $(and $(filter tsan,$(V)),$(filter-out tests/stress/%,$*),-w) \
+          $(and $(filter release,$(V)),$(filter tests/unit/%,$*),-O0 -U_FORTIFY_SOURCE)
 # Generated code is not ours to warn about. It only has tables, and functions that call protobuf-c.
 GEN_CFLAGS  = $(STD) -w $(DEBUGGER) $(PIC) $(CFLAGS_$(V)) $(CFLAGS) \
               $(if $(filter asan tsan,$(V)),-O0 -fno-sanitize=fuzzer-no-link)
@@ -145,8 +150,8 @@ GEN_CFLAGS  = $(STD) -w $(DEBUGGER) $(PIC) $(CFLAGS_$(V)) $(CFLAGS) \
 # A changed compiler or flag rebuilds; an unchanged one does not touch the stamp.
 $(B)/.flags: FORCE
 	@mkdir -p $(@D)
-	@echo '$(CC) $(subst ','\'',$(ALL_CFLAGS) $(ALL_LDFLAGS))' | cmp -s - $@ || \
-	 echo '$(CC) $(subst ','\'',$(ALL_CFLAGS) $(ALL_LDFLAGS))' > $@
+	@flags='$(CC) $(subst ','\'',$(ALL_CFLAGS) $(ALL_LDFLAGS))'; echo "$$flags" | cmp -s - $@ || \
+	 { $(DEPS) compiler && echo "$$flags" > $@; }
 FORCE:
 
 Q := $(if $(VERBOSE),,@)
@@ -259,17 +264,17 @@ sim: $(B)/tests/sim/sim $(B)/tests/clustersim/clustersim
 
 coverage:
 	$(Q)$(MAKE) --no-print-directory V=cov check
-	$(Q)llvm-profdata merge -sparse -o build/cov/all.profdata build/cov/*.profraw
-	$(Q)llvm-cov report build/cov/$(firstword $(UNIT_TESTS)) \
+	$(Q)llvm-profdata-22 merge -sparse -o build/cov/all.profdata build/cov/*.profraw
+	$(Q)llvm-cov-22 report build/cov/$(firstword $(UNIT_TESTS)) \
 	  $(patsubst %,--object build/cov/%,$(wordlist 2,99,$(UNIT_TESTS))) \
 	  --instr-profile=build/cov/all.profdata $(filter-out tests/% bench/% cmd/%,$(ALL_SRCS))
 
 C_FILES := $(shell git ls-files -co --exclude-standard '*.c' '*.h' ':!docs' ':!tests/fixtures' ':!tests/compat' ':!tests/conformance' 2>/dev/null)
 H_FILES := $(filter %.h,$(C_FILES))
 fmt:
-	clang-format -i $(C_FILES)
+	$(Q)clang-format-22 -i $(C_FILES)
 fmt-check:
-	$(Q)echo $(filter $(if $(SINCE),$(call to_format,$(changed)),%),$(C_FILES)) | xargs -r clang-format --dry-run -Werror
+	$(Q)echo $(filter $(if $(SINCE),$(call to_format,$(changed)),%),$(C_FILES)) | xargs -r clang-format-22 --dry-run -Werror
 layers:
 	$(Q)awk -f tests/lint/layers.awk $(C_FILES)
 names:
@@ -318,7 +323,7 @@ TIDY_IDLE   := $(addprefix clang-analyzer-,osx.* optin.osx.* cplusplus.* optin.c
 FAST_MALLOC := GLIBC_TUNABLES=glibc.malloc.hugetlb=1:glibc.malloc.top_pad=16777216:glibc.malloc.tcache_count=1000
 $(B)/%.tidy: $(B)/%.o .clang-tidy
 	$(call say,TIDY)
-	$(Q)$(FAST_MALLOC) clang-tidy --quiet -p . --checks='$(subst $(space),,$(TIDY_IDLE:%=-%,))' $(TIDY_DEPTH) $*.c \
+	$(Q)$(FAST_MALLOC) clang-tidy-22 --quiet -p . --checks='$(subst $(space),,$(TIDY_IDLE:%=-%,))' $(TIDY_DEPTH) $*.c \
 	  2>$@.log >&2 || { grep -v 'warnings generated' $@.log; exit 1; }
 	@touch $@
 tidy: compile_commands.json
@@ -333,7 +338,7 @@ lint: fmt-check layers names versions headers prefixes purity tidy cppcheck lint
 compile_commands.json: Makefile $(MODULES:%=%/module.mk) tests/module.mk cmd/module.mk cmd/examples/module.mk bench/module.mk \
 		$(sort $(dir $(ALL_SRCS))) | $(PB_HEADERS)
 	$(file >$@,[)
-	$(foreach s,$(ALL_SRCS),$(file >>$@,{"directory":"$(CURDIR)"$(comma)"file":"$(s)"$(comma)"command":"clang -std=c11 -D_GNU_SOURCE $(INCLUDES) -Wall -Wextra -DRT_DEBUG -c $(s)"}$(if $(filter $(s),$(lastword $(ALL_SRCS))),,$(comma))))
+	$(foreach s,$(ALL_SRCS),$(file >>$@,{"directory":"$(CURDIR)"$(comma)"file":"$(s)"$(comma)"command":"$(CLANG) $(STD) -Wall -Wextra -DRT_DEBUG -c $(s)"}$(if $(filter $(s),$(lastword $(ALL_SRCS))),,$(comma))))
 	$(file >>$@,])
 
 include packaging/module.mk

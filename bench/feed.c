@@ -56,7 +56,7 @@ static struct {
 	.shards = 64,
 	.passes = 1};
 
-static _Noreturn void fail(const char *what, const char *why)
+[[noreturn]] static void fail(const char *what, const char *why)
 {
 	fprintf(stderr, "feed: %s: %s\n", what, why);
 	_exit(1); /* from any thread */
@@ -362,10 +362,10 @@ static void idle_one(nng_socket socket, uint32_t number)
 	nng_aio *aio;
 	nng_msg *message;
 	snprintf(name, sizeof(name), "nobody-%u", number);
-	read.position = (char *)(uintptr_t) "end";
+	read.position = (char *)(uintptr_t)"end";
 	read.wait_ms = 60000;
 	if (number % 2 == 0) {
-		read.type = (char *)(uintptr_t) "account";
+		read.type = (char *)(uintptr_t)"account";
 		read.id = name;
 	} else {
 		read.tag = name;
@@ -476,7 +476,7 @@ static void latency(void)
 	free(deposits);
 }
 
-static _Noreturn void usage(int status)
+[[noreturn]] static void usage(int status)
 {
 	fprintf(status == 0 ? stdout : stderr,
 		"usage: feed latency --url URL [--reads URL] [--rate N] [--entities N] [--seconds "

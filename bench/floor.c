@@ -18,7 +18,6 @@
 #include <nng/protocol/reqrep0/req.h>
 #include <nng/supplemental/util/platform.h>
 #include <signal.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -39,7 +38,7 @@
 
 static struct rt_hist hist;
 
-static _Noreturn void fail(const char *what, const char *why)
+[[noreturn]] static void fail(const char *what, const char *why)
 {
 	fprintf(stderr, "floor: %s: %s\n", what, why);
 	exit(1);
@@ -116,7 +115,7 @@ static void serve_step(void *arg)
 	}
 }
 
-static _Noreturn void serve(int port_pipe)
+[[noreturn]] static void serve(int port_pipe)
 {
 	static struct side side = {.receiving = true};
 	nng_socket socket;
@@ -239,7 +238,7 @@ static void http_respond(int fd)
 	}
 }
 
-static _Noreturn void http_serve(void)
+[[noreturn]] static void http_serve(void)
 {
 	struct sockaddr_in address = {
 		.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};

@@ -16,7 +16,7 @@
 
 #include "persistence/record.h"
 
-_Noreturn void raft_fail(const char *what, const char *why)
+[[noreturn]] void raft_fail(const char *what, const char *why)
 {
 	fprintf(stderr, "raft: %s: %s\n", what, why);
 	exit(1);

@@ -6,7 +6,7 @@
 
 #include "sharding/replica/replica.h"
 
-_Noreturn void raft_fail(const char *what, const char *why);
+[[noreturn]] void raft_fail(const char *what, const char *why);
 void raft_check(const char *what, rt_err err);
 
 /* A command's record of about 150 bytes: one event, an id, an answer. */

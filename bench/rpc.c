@@ -406,7 +406,7 @@ static void measure(void)
 		(client_after - client_before) * 1e6 / count, (unsigned long long)refused);
 }
 
-static _Noreturn void usage(int status)
+[[noreturn]] static void usage(int status)
 {
 	fprintf(status == 0 ? stdout : stderr,
 		"usage: rpc --url URL[,URL] [--callers N] [--entities N] [--payload BYTES]\n"

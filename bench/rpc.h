@@ -8,7 +8,6 @@
 #ifndef BENCH_RPC_H
 #define BENCH_RPC_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -61,7 +60,7 @@ extern const struct rpc_transport rpc_foreign;
 /* Counts the answer and sends the caller's next call unless the phase is over. */
 void rpc_answered(struct rpc_caller *caller, int code, uint64_t seq, struct rt_bytes reply,
 	const char *error);
-_Noreturn void rpc_fail(const char *what, const char *why);
+[[noreturn]] void rpc_fail(const char *what, const char *why);
 
 /* Makes the caller's deposit of one cent into a transfer from the account `payer`. */
 void rpc_transfer_prepare(struct rpc_caller *caller, const char *payer);

@@ -24,7 +24,7 @@
 
 #include "runtime/base/hash.h"
 
-_Noreturn void bench_fail(const char *what, const char *why)
+[[noreturn]] void bench_fail(const char *what, const char *why)
 {
 	fprintf(stderr, "store: %s: %s\n", what, why);
 	exit(1);
@@ -100,7 +100,7 @@ void bench_record_make(
 	ps_record_encode(out->bytes, &head, &event);
 }
 
-static _Noreturn void usage(void)
+[[noreturn]] static void usage(void)
 {
 	fputs("usage: store --dir DIR [--entities N] [--events N] [--group N] "
 	      "[--keep | --reuse | --threads N]\n"

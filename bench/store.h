@@ -2,7 +2,6 @@
 #ifndef BENCH_STORE_H
 #define BENCH_STORE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "persistence/record.h"
@@ -15,7 +14,7 @@ struct options {
 	bool generate, weigh, keep, reuse, snapshots;
 };
 
-_Noreturn void bench_fail(const char *what, const char *why);
+[[noreturn]] void bench_fail(const char *what, const char *why);
 void bench_check(const char *what, rt_err err, const struct rt_errinfo *info);
 /* aim: NULL for none. */
 void bench_print(const char *bench, double value, const char *unit, const char *aim);

@@ -53,7 +53,7 @@ static bool project(const struct troupe_view_event *event, struct troupe_tx *tx)
 static const struct troupe_projection projection = {
 	.name = "bench", .version = 1, .tables = tables, .project = project};
 
-static _Noreturn void fail(const char *what, const char *why)
+[[noreturn]] static void fail(const char *what, const char *why)
 {
 	fprintf(stderr, "view: %s: %s\n", what, why);
 	exit(1);

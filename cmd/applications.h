@@ -14,11 +14,10 @@
 
 /* Adds the built-in applications to the registry. If `examples` is false, account, calculator,
  * household, flight and notes are left out, so that users can take these names. */
-RT_NODISCARD rt_err cmd_applications_add(
-	struct ac_registry *registry, bool examples, struct rt_errinfo *info);
+rt_err cmd_applications_add(struct ac_registry *registry, bool examples, struct rt_errinfo *info);
 /* Loads a module, as ac_registry_load does. If one of its names is taken (RT_E_EXISTS) while the
  * examples are enabled, the error text also suggests --examples no. */
-RT_NODISCARD rt_err cmd_applications_load(
+rt_err cmd_applications_load(
 	struct ac_registry *registry, const char *file, bool examples, struct rt_errinfo *info);
 /* Packs the bank example's command Deposit, of one cent, into `out`. Returns its size. */
 size_t cmd_applications_pack_deposit(char *ref, uint8_t *out);

@@ -9,7 +9,6 @@
 #ifndef CMD_CELLS_H
 #define CMD_CELLS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -2,7 +2,6 @@
 #include "cmd/json_names.h"
 
 #include <ctype.h>
-#include <stdbool.h>
 
 /* NOLINTNEXTLINE(misc-no-recursion): the JSON printer of protobuf limits the depth */
 json_t *cmd_json_camel_case(json_t *value)

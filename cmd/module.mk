@@ -23,13 +23,10 @@ cmd/trouped/trouped_LDFLAGS += -Wl,--undefined=__assert_fail
 
 # Files served as they are, compiled in: pages.c.
 cmd_PAGES := $(sort $(wildcard cmd/trouped/http/web/*.* cmd/examples/web/*.*))
-$(B)/gen/cmd/trouped/http/pages.inc: $(cmd_PAGES) cmd/trouped/http/web cmd/examples/web cmd/module.mk
+$(B)/gen/cmd/trouped/http/pages.inc: cmd/trouped/http/web cmd/examples/web cmd/module.mk
 	@mkdir -p $(@D)
-	@i=0; for page in $(cmd_PAGES); do \
-	  echo "PAGE($$i, \"$$page\")"; i=$$((i + 1)); done > $@
+	@i=0; for page in $(cmd_PAGES); do i=$$((i + 1)); \
+	  printf 'static const unsigned char page_%d[] = {\n#embed "%s"\n};\n' $$i $$page; \
+	  rows="$$rows{\"$$page\", page_$$i, sizeof(page_$$i)}, "; \
+	done > $@; echo "static const struct page pages[] = {$$rows{}};" >> $@
 $(B)/cmd/trouped/http/pages.o: $(B)/gen/cmd/trouped/http/pages.inc
-
-# The files that `troupe init` and `troupe completion` write are compiled in too.
-$(B)/cmd/troupe/completion/completion.o: $(wildcard cmd/troupe/completion/troupe.*)
-$(B)/cmd/troupe/dev/init.o: $(wildcard cmd/troupe/dev/templates/*/*.*)
-$(B)/cmd/troupe/dev/dev.o: cmd/troupe/dev/jvm.sh

@@ -15,8 +15,7 @@
 /* Returns RT_E_INVAL if the user probably meant something other than the literal local path; info
  * then says what, and how to write it. remote_advice, which may be NULL, is added to that message
  * if the path names another machine or a service. */
-RT_NODISCARD rt_err cmd_path_check(
-	const char *path, const char *remote_advice, struct rt_errinfo *info);
+rt_err cmd_path_check(const char *path, const char *remote_advice, struct rt_errinfo *info);
 
 /* Prepends the working directory to a relative path. Links are not resolved, and the path need not
  * exist. Returns `out`, or `path` itself if no absolute path can be built. */

@@ -8,7 +8,6 @@
 #define CMD_PROVIDER_REQUEST_H
 
 #include <jansson.h>
-#include <stdbool.h>
 
 #include "runtime/base/err.h"
 
@@ -23,7 +22,7 @@ struct cmd_provider_request {
 bool cmd_provider_url_is_safe(const char *url);
 /* Fails unless the URL is safe and the status is 200. Follows no redirect. The caller releases *out
  * whatever the result; it is the response's object, which may describe an error, or NULL. */
-RT_NODISCARD rt_err cmd_provider_request(
+rt_err cmd_provider_request(
 	const struct cmd_provider_request *request, json_t **out, struct rt_errinfo *info);
 
 #endif

@@ -11,7 +11,6 @@
 #ifndef CMD_TEXT_FILE_H
 #define CMD_TEXT_FILE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -24,19 +23,18 @@ struct cmd_text_file;
 /* Opens the file. If `letters` is true, each character is returned as one byte, for formats with
  * fixed columns; a non-ASCII character becomes a byte above 0x7F. Returns RT_E_INVAL for another
  * kind of file, such as a workbook, or RT_E_IO; info has the details. */
-RT_NODISCARD rt_err cmd_text_file_open(
+rt_err cmd_text_file_open(
 	const char *path, bool letters, struct cmd_text_file **out, struct rt_errinfo *info);
 /* Like cmd_text_file_open, for a file or pipe of any size. Takes over the descriptor, also if it
  * fails. */
-RT_NODISCARD rt_err cmd_text_file_open_stream(
+rt_err cmd_text_file_open_stream(
 	int descriptor, struct cmd_text_file **out, struct rt_errinfo *info);
 /* Reads up to `capacity` bytes, which must be at least 4, and returns their number. Returns 0 at
  * the end of the file or after an error; cmd_text_file_check tells which. */
 size_t cmd_text_file_read(struct cmd_text_file *source, char *out, size_t capacity);
 /* Call after a read has returned 0. Returns RT_OK if the whole file was read, otherwise
  * RT_E_CORRUPT or RT_E_TOOLARGE. */
-RT_NODISCARD rt_err cmd_text_file_check(
-	const struct cmd_text_file *source, struct rt_errinfo *info);
+rt_err cmd_text_file_check(const struct cmd_text_file *source, struct rt_errinfo *info);
 /* Closes the file. Does nothing for NULL. */
 void cmd_text_file_close(struct cmd_text_file *source);
 

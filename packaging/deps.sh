@@ -1,29 +1,40 @@
 #!/bin/sh
 # Installs the missing packages of packaging/deps.txt: deps.sh GROUP. Does nothing, and needs
-# no network and no privileges, when all are there. `deps.sh check` only lists what the build lacks.
+# no network and no privileges, when all are there. `deps.sh check` only lists what the build lacks, and
+# `deps.sh compiler` only checks the compiler, which make passes in CC.
 here=$(dirname "$0")
+check_compiler() {
+	printf '#if __GNUC__ < 16 && __clang_major__ < 22\n#error\n#endif\n' | ${CC:-cc} -E -x c - > /dev/null 2>&1 && return
+	echo "deps: the compiler \"${CC:-cc}\" is missing or too old; Troupe needs GCC 16 or clang 22." \
+		"On Debian, \"make deps-build\" installs clang-22" >&2
+	return 1
+}
 case $1 in
+compiler)
+	check_compiler
+	exit
+	;;
 build | test | deb) groups="build|$1" ;;
 check) groups="build|build" ;;
 dist) groups="dist" ;; # further arguments are further packages
 full) groups="build|test|full" ;;
 packages) groups="build|deb|packages" ;;
 *)
-	echo "usage: deps.sh build|test|full|deb|dist|packages|check" >&2
+	echo "usage: deps.sh build|test|full|deb|dist|packages|check|compiler" >&2
 	exit 2
 	;;
 esac
 packages=$(awk -v groups="^($groups)\$" '$1 ~ groups { print $2 }' "$here/deps.txt")
 goal=$1
 shift
-packages=$(echo $packages "$@")
+[ "$CC" != clang-22 ] || packages="$packages clang-22"
+packages=$(printf '%s\n' $packages "$@" | awk '!seen[$0]++')
 
 # Without apt nothing is installed. Each library and program of the build is looked for, with the
 # compiler and the include paths that make passes in CC and INCLUDES.
 is_present() {
 	case $1 in
-	*.h) echo "#include <$1>" | ${CC:-gcc} $INCLUDES -E -x c - > /dev/null 2>&1 ;;
-	gcc) command -v ${CC:-gcc} > /dev/null ;;
+	*.h) echo "#include <$1>" | ${CC:-cc} $INCLUDES -E -x c - > /dev/null 2>&1 ;;
 	*) command -v "$1" > /dev/null ;;
 	esac
 }
@@ -38,7 +49,7 @@ list_missing() {
 		return 1
 	fi
 	[ "$groups" = "build|build" ] ||
-		echo "deps: cannot check without apt; this target needs the equivalents of: $packages" >&2
+		echo "deps: cannot check without apt; this target needs the equivalents of:" $packages >&2
 }
 
 # Stops with a message, rather than in the compiler, where a library is older than Debian 12's.
@@ -53,7 +64,7 @@ check_versions() {
 }
 
 if [ "$goal" = check ] || ! command -v dpkg-query > /dev/null || ! command -v apt-get > /dev/null; then
-	list_missing && check_versions
+	check_compiler && list_missing && check_versions
 	exit
 fi
 missing=

@@ -20,9 +20,9 @@ struct ps_bulk_load *ps_bulk_load_new(struct ps_store *store, bool checkpoints);
 uint64_t ps_bulk_load_last(const struct ps_bulk_load *fill, uint32_t log);
 void ps_bulk_load_free(struct ps_bulk_load *fill); /* does nothing if the pointer is NULL */
 /* Appends a copy of the record to the given log. */
-RT_NODISCARD rt_err ps_bulk_load_add(
+rt_err ps_bulk_load_add(
 	struct ps_bulk_load *fill, uint32_t log, struct rt_bytes record, struct rt_errinfo *info);
 /* Writes and syncs all records added so far, so that they are readable and durable. */
-RT_NODISCARD rt_err ps_bulk_load_flush(struct ps_bulk_load *fill, struct rt_errinfo *info);
+rt_err ps_bulk_load_flush(struct ps_bulk_load *fill, struct rt_errinfo *info);
 
 #endif

@@ -167,7 +167,7 @@ rt_err ps_db_error(char *message, struct rt_errinfo *info, const char *what)
 	} else if (strncmp(message, "Shutdown in progress", 20) == 0) {
 		code = RT_E_CLOSED;
 	}
-	rt_errinfo_set(info, code, "%s: %s", what, message);
+	(void)rt_errinfo_set(info, code, "%s: %s", what, message);
 	rocksdb_free(message);
 	return code;
 }
@@ -247,8 +247,8 @@ rt_err ps_db_writable(struct ps_store *store, struct rt_errinfo *info)
 		return RT_OK;
 	}
 	uv_mutex_lock(&store->lock);
-	rt_errinfo_set(info, RT_E_CLOSED, "the store rejects writes after an earlier failure: %s",
-		store->failure);
+	(void)rt_errinfo_set(info, RT_E_CLOSED,
+		"the store rejects writes after an earlier failure: %s", store->failure);
 	uv_mutex_unlock(&store->lock);
 	return RT_E_CLOSED;
 }
@@ -345,9 +345,9 @@ static rocksdb_slicetransform_t *named_transform(void)
 		void *, void (*)(void *), prefix_fn *, test_fn *, const char *(*)(void *));
 	void (*create)(void) = (void (*)(void))rocksdb_slicetransform_create;
 	/* cppcheck cannot parse this inside the condition. */
-	bool takes_range = _Generic(&rocksdb_slicetransform_create, with_range *
-				    : true, without_range *
-				    : false);
+	bool takes_range = _Generic(&rocksdb_slicetransform_create,
+		with_range *: true,
+		without_range *: false);
 	if (takes_range) {
 		return ((with_range *)create)(NULL, no_destructor, named_prefix, named_in_domain,
 			named_in_range, named_name);

@@ -20,9 +20,9 @@
 bool ps_legacy_detect(const char *dir);
 /* Completes unfinished wipes, and loads the shards' offsets. Returns RT_E_CORRUPT if a log has lost
  * its end. */
-RT_NODISCARD rt_err ps_legacy_load(struct ps_store *store, struct rt_errinfo *info);
-RT_NODISCARD rt_err ps_legacy_make_journal(struct ps_store *store, struct rt_errinfo *info);
+rt_err ps_legacy_load(struct ps_store *store, struct rt_errinfo *info);
+rt_err ps_legacy_make_journal(struct ps_store *store, struct rt_errinfo *info);
 /* Removes any remaining data that only the legacy formats need. */
-RT_NODISCARD rt_err ps_legacy_clean_up(struct ps_store *store, struct rt_errinfo *info);
+rt_err ps_legacy_clean_up(struct ps_store *store, struct rt_errinfo *info);
 
 #endif

@@ -24,7 +24,7 @@ struct ps_meta {
 void ps_meta_init(struct ps_meta *meta);
 void ps_meta_done(struct ps_meta *meta);
 /* Loads the meta rows that RocksDB has. */
-RT_NODISCARD rt_err ps_meta_load(struct ps_store *store, struct rt_errinfo *info);
+rt_err ps_meta_load(struct ps_store *store, struct rt_errinfo *info);
 void ps_meta_put(struct ps_store *store, const struct ps_meta_row *row);
 /* Adds the rows that were put since the previous call to a write batch. */
 void ps_meta_take_new(struct ps_store *store, rocksdb_writebatch_t *batch);
@@ -40,7 +40,7 @@ void ps_meta_put_number(
 	struct ps_store *store, const char name[6], uint32_t shard, uint64_t number);
 /* Reads a shard's number, leaving *out unchanged if the row is missing. Returns RT_E_CORRUPT if the
  * row is malformed. */
-RT_NODISCARD rt_err ps_meta_get_number(struct ps_store *store, const char name[6], uint32_t shard,
-	uint64_t *out, struct rt_errinfo *info);
+rt_err ps_meta_get_number(struct ps_store *store, const char name[6], uint32_t shard, uint64_t *out,
+	struct rt_errinfo *info);
 
 #endif

@@ -13,7 +13,6 @@
 #ifndef PERSISTENCE_RECORD_H
 #define PERSISTENCE_RECORD_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "runtime/base/bytes.h"
@@ -121,14 +120,14 @@ struct ps_record {
 
 /* Decodes and validates a whole record, including its events and tags, so that iterating over them
  * cannot fail afterwards. */
-RT_NODISCARD rt_err ps_record_decode(struct rt_bytes bytes, struct ps_record *out);
+rt_err ps_record_decode(struct rt_bytes bytes, struct ps_record *out);
 /* Decodes only term, kind, time_ms, pid and first_seq, for filters. The rest is not examined. */
-RT_NODISCARD rt_err ps_record_peek(struct rt_bytes bytes, struct ps_record *out);
+rt_err ps_record_peek(struct rt_bytes bytes, struct ps_record *out);
 
 /* Decodes a record's fields up to the command id, and those later fields that the feed returns to
  * readers. It does not validate the events, so that a reader passes over them only once; iterate
  * over them with ps_record_step. */
-RT_NODISCARD rt_err ps_record_begin(struct rt_bytes bytes, struct ps_record *out);
+rt_err ps_record_begin(struct rt_bytes bytes, struct ps_record *out);
 /* Iterates over events that may not be validated yet. *cursor starts as record->events. Returns 1
  * for an event, 0 at the end, and -1 if the event is malformed. */
 int ps_record_step(struct rt_bytes *cursor, struct ps_event *out);

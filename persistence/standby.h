@@ -22,19 +22,19 @@ struct ps_standby {
 };
 
 /* Opens the store in `dir`, or creates it. */
-RT_NODISCARD rt_err ps_standby_open(
+rt_err ps_standby_open(
 	struct ps_standby *standby, const char *dir, uint32_t shard_count, struct rt_errinfo *info);
 void ps_standby_close(struct ps_standby *standby);
 /* Appends a copy of the record. Waits while the checkpoints are behind. */
-RT_NODISCARD rt_err ps_standby_add(struct ps_standby *standby, uint32_t shard,
-	struct rt_bytes record, struct rt_errinfo *info);
+rt_err ps_standby_add(struct ps_standby *standby, uint32_t shard, struct rt_bytes record,
+	struct rt_errinfo *info);
 /* Syncs and indexes the records, which lets the sweeps among them begin. Call it now and then even
  * if there are none. */
-RT_NODISCARD rt_err ps_standby_commit(struct ps_standby *standby, struct rt_errinfo *info);
+rt_err ps_standby_commit(struct ps_standby *standby, struct rt_errinfo *info);
 /* Returns true if the files still have data that a committed patch or sweep removes. */
 bool ps_standby_is_sweeping(const struct ps_standby *standby);
 /* Copies a closed store into the directory `to`. Table files never change, so they are linked where
  * the file system allows. */
-RT_NODISCARD rt_err ps_standby_clone(const char *dir, const char *to, struct rt_errinfo *info);
+rt_err ps_standby_clone(const char *dir, const char *to, struct rt_errinfo *info);
 
 #endif

@@ -20,7 +20,6 @@
 #ifndef PERSISTENCE_STORE_H
 #define PERSISTENCE_STORE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "runtime/base/bytes.h"
@@ -80,7 +79,7 @@ struct ps_store_options {
  * watermark, logging its progress. Returns RT_E_NOTFOUND if there is no store and `create` is
  * false; RT_E_CORRUPT if it is damaged, with the file's name if RocksDB reports it; RT_E_VERSION
  * for an unknown format; and RT_E_FENCED if another process has the store open. */
-RT_NODISCARD rt_err ps_store_open(
+rt_err ps_store_open(
 	const struct ps_store_options *options, struct ps_store **out, struct rt_errinfo *info);
 /* Flushes the memtables, so that the next open has nothing to index, and closes the store. Does
  * nothing if store is NULL. */
@@ -136,17 +135,16 @@ struct ps_log_row {
  * Returns RT_E_INVAL, and writes nothing, if a cut would delete a record that is staged or
  * otherwise known to be committed. A concurrent reader sees the log before or after the batch, or a
  * prefix of it. Loading an entity of a shard that is being wiped may fail with RT_E_CORRUPT. */
-RT_NODISCARD rt_err ps_store_append(struct ps_store *store, const struct ps_log_row *rows,
-	size_t row_count, const struct ps_meta_row *meta, size_t meta_count,
-	struct rt_errinfo *info);
-RT_NODISCARD rt_err ps_store_sync(struct ps_store *store, struct rt_errinfo *info);
+rt_err ps_store_append(struct ps_store *store, const struct ps_log_row *rows, size_t row_count,
+	const struct ps_meta_row *meta, size_t meta_count, struct rt_errinfo *info);
+rt_err ps_store_sync(struct ps_store *store, struct rt_errinfo *info);
 
 /* ps_store_read passes a shard's records from..upto, inclusive, to a visitor of this type, in
  * order. The bytes are borrowed for the call, and the visitor returns false to stop. A record that
  * a sweep has removed is passed as a placeholder. Any other missing offset gives RT_E_CORRUPT. */
 typedef bool ps_visit_fn(void *arg, uint64_t offset, struct rt_bytes record);
-RT_NODISCARD rt_err ps_store_read(struct ps_store *store, uint32_t shard, uint64_t from,
-	uint64_t upto, ps_visit_fn *visit, void *arg, struct rt_errinfo *info);
+rt_err ps_store_read(struct ps_store *store, uint32_t shard, uint64_t from, uint64_t upto,
+	ps_visit_fn *visit, void *arg, struct rt_errinfo *info);
 /* Selects for which offsets of a gap (consecutive removed records) a visitor is passed a
  * placeholder record: all, the last, or none. Placeholders that are stored in the log are always
  * passed. */
@@ -163,12 +161,12 @@ struct ps_span {
 	size_t bytes;
 	enum ps_gaps gaps;
 };
-RT_NODISCARD rt_err ps_store_read_span(struct ps_store *store, const struct ps_span *span,
-	ps_visit_fn *visit, void *arg, struct rt_errinfo *info);
+rt_err ps_store_read_span(struct ps_store *store, const struct ps_span *span, ps_visit_fn *visit,
+	void *arg, struct rt_errinfo *info);
 /* Copies one record into malloc'd memory that the caller frees. Returns RT_E_NOTFOUND if there is
  * no record at that offset. */
-RT_NODISCARD rt_err ps_store_get(struct ps_store *store, uint32_t shard, uint64_t offset,
-	struct rt_bytes *out, struct rt_errinfo *info);
+rt_err ps_store_get(struct ps_store *store, uint32_t shard, uint64_t offset, struct rt_bytes *out,
+	struct rt_errinfo *info);
 
 /* A hash chained over the offset and bytes of each record, for comparing the replicas of a log. The
  * same range with the same bytes has the same hash on any machine. */
@@ -183,8 +181,8 @@ struct ps_log_hash {
 /* Hashes the log from its first record up to `upto`, or to the last durable record if that is
  * lower. It reads all these records, so call it on a reader thread. If the log is cut or wiped
  * meanwhile, it hashes what was read so far or returns RT_E_NOTFOUND. */
-RT_NODISCARD rt_err ps_store_hash(struct ps_store *store, uint32_t shard, uint64_t upto,
-	struct ps_log_hash *out, struct rt_errinfo *info);
+rt_err ps_store_hash(struct ps_store *store, uint32_t shard, uint64_t upto, struct ps_log_hash *out,
+	struct rt_errinfo *info);
 
 /* ---- data derived from the log ---- */
 struct ps_offsets {
@@ -201,8 +199,8 @@ struct ps_id {
 };
 /* Returns, in ascending order, up to out->max offsets of the entity's records that hold events with
  * a sequence number of from_seq or more. Covers only records up to the index watermark. */
-RT_NODISCARD rt_err ps_store_index(struct ps_store *store, const struct ps_id *entity,
-	uint64_t from_seq, struct ps_offsets *out, struct rt_errinfo *info);
+rt_err ps_store_index(struct ps_store *store, const struct ps_id *entity, uint64_t from_seq,
+	struct ps_offsets *out, struct rt_errinfo *info);
 /* A range for ps_store_index_span, which is like ps_store_index but selects the entity's records by
  * their offsets, from..upto. */
 struct ps_entity_span {
@@ -210,7 +208,7 @@ struct ps_entity_span {
 	struct rt_bytes pid;
 	uint64_t from, upto;
 };
-RT_NODISCARD rt_err ps_store_index_span(struct ps_store *store, const struct ps_entity_span *span,
+rt_err ps_store_index_span(struct ps_store *store, const struct ps_entity_span *span,
 	struct ps_offsets *out, struct rt_errinfo *info);
 /* Returns the 48-bit hash of a command id for one entity, where `entity` is the rt_hash of its pid
  * ("type|id"). The RocksDB column family "dedupe" is keyed by this hash, and an in-memory filter of
@@ -223,22 +221,22 @@ uint64_t ps_dedupe_hash(uint64_t entity, struct rt_bytes id);
  * window, and above the offset `after`, to a visitor of this type, in any order. It is used to fill
  * the in-memory filter after a start. The visitor returns false to stop. */
 typedef bool ps_visit_id_fn(void *arg, uint64_t hash, uint64_t offset);
-RT_NODISCARD rt_err ps_store_dedupe_scan(struct ps_store *store, uint32_t shard, uint64_t after,
+rt_err ps_store_dedupe_scan(struct ps_store *store, uint32_t shard, uint64_t after,
 	ps_visit_id_fn *visit, void *arg, struct rt_errinfo *info);
 /* Returns, in ascending order and in a malloc'd array, up to out->max offsets in from..upto of
  * records that carry the tag. Covers only records up to the index watermark. */
-RT_NODISCARD rt_err ps_store_tagged(struct ps_store *store, uint32_t shard, struct rt_bytes tag,
-	uint64_t from, uint64_t upto, struct ps_offsets *out, struct rt_errinfo *info);
+rt_err ps_store_tagged(struct ps_store *store, uint32_t shard, struct rt_bytes tag, uint64_t from,
+	uint64_t upto, struct ps_offsets *out, struct rt_errinfo *info);
 /* Returns the name of a column family, or NULL past the last. */
 const char *ps_store_family_name(uint32_t index);
 /* ps_store_meta_scan passes each meta row whose key starts with `prefix` to a visitor of this type.
  * The row is borrowed for the call, and the visitor returns false to stop. */
 typedef bool ps_visit_row_fn(void *arg, struct rt_bytes key, struct rt_bytes value);
-RT_NODISCARD rt_err ps_store_meta_scan(struct ps_store *store, struct rt_bytes prefix,
-	ps_visit_row_fn *visit, void *arg, struct rt_errinfo *info);
+rt_err ps_store_meta_scan(struct ps_store *store, struct rt_bytes prefix, ps_visit_row_fn *visit,
+	void *arg, struct rt_errinfo *info);
 /* Copies the value of a meta row into malloc'd memory, or returns RT_E_NOTFOUND. Callers' keys must
  * not start with a NUL byte. */
-RT_NODISCARD rt_err ps_store_meta_get(
+rt_err ps_store_meta_get(
 	struct ps_store *store, struct rt_bytes key, struct rt_bytes *out, struct rt_errinfo *info);
 
 /* An entity's state after the event `seq`, whose record is at `offset`. Losing a snapshot only
@@ -249,10 +247,10 @@ struct ps_snapshot {
 	uint32_t version; /* version of the aggregate's snapshot format */
 	struct rt_bytes state;
 };
-RT_NODISCARD rt_err ps_store_snapshot_get(struct ps_store *store, uint32_t shard,
-	struct rt_bytes pid, uint64_t upto_seq, struct ps_snapshot *out, struct rt_errinfo *info);
-RT_NODISCARD rt_err ps_store_snapshot_put(struct ps_store *store, uint32_t shard,
-	struct rt_bytes pid, const struct ps_snapshot *snapshot, struct rt_errinfo *info);
+rt_err ps_store_snapshot_get(struct ps_store *store, uint32_t shard, struct rt_bytes pid,
+	uint64_t upto_seq, struct ps_snapshot *out, struct rt_errinfo *info);
+rt_err ps_store_snapshot_put(struct ps_store *store, uint32_t shard, struct rt_bytes pid,
+	const struct ps_snapshot *snapshot, struct rt_errinfo *info);
 
 /* The result of ps_store_verify, which checks a store that no process has open. It reads every
  * family with checksums, and checks the records' encoding, that offsets have no gaps, each entity's
@@ -260,8 +258,8 @@ RT_NODISCARD rt_err ps_store_snapshot_put(struct ps_store *store, uint32_t shard
 struct ps_verify_report {
 	uint64_t records, events, entities, snapshots, problems;
 };
-RT_NODISCARD rt_err ps_store_verify(const char *dir, void (*progress)(void *arg, const char *line),
-	void *arg, struct ps_verify_report *out, struct rt_errinfo *info);
+rt_err ps_store_verify(const char *dir, void (*progress)(void *arg, const char *line), void *arg,
+	struct ps_verify_report *out, struct rt_errinfo *info);
 
 #define PS_STORE_PARTS 8u /* the journal and the seven column families */
 

@@ -40,21 +40,21 @@ void ps_table_put(struct ps_table *table, struct rt_bytes key, struct rt_bytes v
  * ps_table_init). */
 void ps_table_delete(struct ps_table *table, struct rt_bytes key);
 /* Ingests the rows, if there are any, and ends the table. */
-RT_NODISCARD rt_err ps_table_ingest(struct ps_table *table, struct rt_errinfo *info);
+rt_err ps_table_ingest(struct ps_table *table, struct rt_errinfo *info);
 
 /* Like ps_table_ingest, for up to PS_TABLES_MAX tables of one family whose key ranges do not
  * overlap. Each thread ends its own table, and then one ingests all. If `err` is an error,
  * ps_tables_ingest deletes the files instead, and returns it. */
 #define PS_TABLES_MAX 8u
-RT_NODISCARD rt_err ps_table_end(struct ps_table *table, struct rt_errinfo *info);
-RT_NODISCARD rt_err ps_tables_ingest(
+rt_err ps_table_end(struct ps_table *table, struct rt_errinfo *info);
+rt_err ps_tables_ingest(
 	const struct ps_table *tables, size_t count, rt_err err, struct rt_errinfo *info);
 
 /* Ingest many files at once, in two steps. ps_table_finish completes a table file, which must have
  * rows, and leaves it at table->path. ps_tables_move_in ingests such files atomically; their key
  * ranges must not overlap. */
-RT_NODISCARD rt_err ps_table_finish(struct ps_table *table, struct rt_errinfo *info);
-RT_NODISCARD rt_err ps_tables_move_in(struct ps_store *store, enum ps_family family,
-	const char *const *paths, size_t count, struct rt_errinfo *info);
+rt_err ps_table_finish(struct ps_table *table, struct rt_errinfo *info);
+rt_err ps_tables_move_in(struct ps_store *store, enum ps_family family, const char *const *paths,
+	size_t count, struct rt_errinfo *info);
 
 #endif

@@ -12,7 +12,6 @@
 #ifndef PROTO_EVENT_PAGE_H
 #define PROTO_EVENT_PAGE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "runtime/base/bytes.h"
@@ -56,13 +55,13 @@ static inline bool pr_page_is_backward(const struct pr_page *page, uint64_t from
 
 /* Decodes a page's own fields and counts its events, without decoding them. Returns false if the
  * page is malformed. */
-RT_NODISCARD bool pr_page_read(struct rt_bytes page, struct pr_page *out);
+[[nodiscard]] bool pr_page_read(struct rt_bytes page, struct pr_page *out);
 /* Iterates over a page's events. *cursor starts as the whole page. Returns 1 for an event, 0 at the
  * end, and -1 if the page is malformed. */
 int pr_page_next(struct rt_bytes *cursor, struct pr_event *out);
 /* Decodes one event from its bytes, without the leading field tag and length. Returns false if the
  * event is malformed. */
-RT_NODISCARD bool pr_event_read(struct rt_bytes body, struct pr_event *out);
+[[nodiscard]] bool pr_event_read(struct rt_bytes body, struct pr_event *out);
 /* Iterates over an event's tags. *cursor starts as event->tags. Returns false at the end. */
 bool pr_event_next_tag(struct rt_bytes *cursor, struct rt_bytes *out_tag);
 

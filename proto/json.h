@@ -90,12 +90,12 @@ static inline size_t pr_json_part_size(struct rt_bytes json)
 /* Converts JSON into serialized protobuf in malloc'd memory. Empty text is read as "{}". Returns
  * RT_E_INVAL for bad input, with a text in `info` such as: field amount: expected an integer, found
  * "x". */
-RT_NODISCARD rt_err pr_json_parse(const ProtobufCMessageDescriptor *descriptor,
-	struct rt_bytes json, struct rt_bytes *out, struct rt_errinfo *info);
+rt_err pr_json_parse(const ProtobufCMessageDescriptor *descriptor, struct rt_bytes json,
+	struct rt_bytes *out, struct rt_errinfo *info);
 /* Appends a serialized message to `out` as a JSON object. Returns RT_E_PROTO if the bytes do not
  * pass pr_validate_large. */
-RT_NODISCARD rt_err pr_json_print(const ProtobufCMessageDescriptor *descriptor,
-	struct rt_bytes packed, struct pr_buffer *out, struct rt_errinfo *info);
+rt_err pr_json_print(const ProtobufCMessageDescriptor *descriptor, struct rt_bytes packed,
+	struct pr_buffer *out, struct rt_errinfo *info);
 /* Appends an unpacked message to `out` as a JSON object. */
 void pr_json_print_message(const ProtobufCMessage *message, struct pr_buffer *out);
 

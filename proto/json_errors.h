@@ -12,7 +12,7 @@ typedef bool pr_json_error_fn(void *arg, const char *text);
 
 /* Like pr_json_parse, but goes on after an error: `report` gets the first error of each top-level
  * field, then the unknown fields. The text is parsed once. */
-RT_NODISCARD rt_err pr_json_parse_reporting(const ProtobufCMessageDescriptor *descriptor,
-	struct rt_bytes json, struct rt_bytes *out, pr_json_error_fn *report, void *arg);
+rt_err pr_json_parse_reporting(const ProtobufCMessageDescriptor *descriptor, struct rt_bytes json,
+	struct rt_bytes *out, pr_json_error_fn *report, void *arg);
 
 #endif

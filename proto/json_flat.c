@@ -1,7 +1,6 @@
 /* json_flat.c - parses a flat JSON object whose strings are ASCII without escapes. */
 #include "proto/json_flat.h"
 
-#include <stdbool.h>
 #include <string.h>
 
 #define NAME_BYTES 64u

@@ -19,10 +19,10 @@
 
 /* Parses the text; empty text is read as "{}". Returns RT_E_INVAL if the text is not JSON, or has a
  * number too large for any type, in which case `info` names the field. */
-RT_NODISCARD rt_err pr_json_load(struct rt_bytes text, json_t **out, struct rt_errinfo *info);
+rt_err pr_json_load(struct rt_bytes text, json_t **out, struct rt_errinfo *info);
 /* Like pr_json_load, but also accepts integers beyond 64 bits, since JavaScript prints large floats
  * that way. All numbers in such a text are rounded to doubles, so forward the text, not *out. */
-RT_NODISCARD rt_err pr_json_load_wide(struct rt_bytes text, json_t **out, struct rt_errinfo *info);
+rt_err pr_json_load_wide(struct rt_bytes text, json_t **out, struct rt_errinfo *info);
 
 enum pr_json_nul {
 	PR_NUL_ANYWHERE,
@@ -31,8 +31,7 @@ enum pr_json_nul {
 	PR_NUL_IN_KEYS
 };
 /* Returns RT_E_INVAL, and names the field, if a string of the JSON text has an escaped NUL. */
-RT_NODISCARD rt_err pr_json_check_nul(
-	struct rt_bytes json, enum pr_json_nul where, struct rt_errinfo *info);
+rt_err pr_json_check_nul(struct rt_bytes json, enum pr_json_nul where, struct rt_errinfo *info);
 /* Returns true if the JSON text is nested at most PR_DEPTH_MAX levels deep. */
 bool pr_json_is_shallow(struct rt_bytes json);
 /* pr_json_from_utf16 converts text that starts with a UTF-16 byte order mark to UTF-8. Its output

@@ -7,7 +7,6 @@
 
 #include <jansson.h>
 #include <protobuf-c/protobuf-c.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #define PR_JSON_MISMATCH_MAX 128u

@@ -29,8 +29,7 @@ struct pr_metadata {
 
 /* Validates and splits metadata. Empty text has no keys. Returns RT_E_TOOLARGE if the text exceeds
  * PR_METADATA_MAX, and RT_E_INVAL for any other fault. `info` may be NULL. */
-RT_NODISCARD rt_err pr_metadata_parse(
-	struct rt_bytes text, struct pr_metadata *out, struct rt_errinfo *info);
+rt_err pr_metadata_parse(struct rt_bytes text, struct pr_metadata *out, struct rt_errinfo *info);
 
 /* Encodes a NULL-terminated list of alternating keys and values into `room`, and returns the text,
  * which is empty for a NULL or empty list. The text is not validated. A list that is too large is

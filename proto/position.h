@@ -15,7 +15,6 @@
 #ifndef PROTO_POSITION_H
 #define PROTO_POSITION_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define PR_POSITION_MAX(shards) (8u + 24u * (shards))

@@ -79,6 +79,6 @@ struct pr_status_fields {
 };
 
 /* The field's name as a string literal, usable in static initializers. */
-#define PR_FIELD(field) _Generic(offsetof(struct pr_status_fields, field), size_t : #field)
+#define PR_FIELD(field) _Generic(offsetof(struct pr_status_fields, field), size_t: #field)
 
 #endif

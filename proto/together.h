@@ -39,7 +39,7 @@ static inline bool pr_together_is_call(const struct pr_call *in)
 /* Decodes the parts, and sorts them into the order in which their entities are locked: by type, and
  * then by id. Returns RT_E_INVAL or RT_E_TOOLARGE if the parts are malformed, fewer than `least`,
  * too many or too large, or if an entity occurs twice. Does not validate types, ids and names. */
-RT_NODISCARD rt_err pr_parts_read(
+rt_err pr_parts_read(
 	struct rt_bytes payload, uint32_t least, struct pr_parts *out, struct rt_errinfo *info);
 
 /* Returns the part as a command with no other fields. */

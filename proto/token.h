@@ -9,7 +9,6 @@
 #ifndef PROTO_TOKEN_H
 #define PROTO_TOKEN_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "runtime/base/bytes.h"
@@ -30,7 +29,7 @@ void pr_token_make(char out[PR_TOKEN_CHARS + 1]);
 /* Normalizes a token that a user pasted or saved: ignores whitespace, line ends, quotes, a byte
  * order mark, a "Bearer " prefix and letter case. Returns NULL on success, or an error text that
  * does not reveal the token. */
-RT_NODISCARD const char *pr_token_read(struct rt_bytes text, char out[PR_TOKEN_CHARS + 1]);
+[[nodiscard]] const char *pr_token_read(struct rt_bytes text, char out[PR_TOKEN_CHARS + 1]);
 /* Returns true if the text looks like an attempt at a Troupe token, valid or not. Any other text
  * may be a credential of the application itself. */
 bool pr_token_is_meant(struct rt_bytes text);

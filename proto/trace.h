@@ -7,7 +7,6 @@
 #ifndef PROTO_TRACE_H
 #define PROTO_TRACE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "runtime/base/bytes.h"

@@ -25,7 +25,7 @@
 /* Validates a serialized message. Returns RT_E_PROTO if it is malformed, and RT_E_TOOLARGE if it is
  * nested too deeply or has too many fields. `info`, which may be NULL, gets the field path and the
  * byte position of the error. */
-RT_NODISCARD rt_err pr_validate(const ProtobufCMessageDescriptor *descriptor, struct rt_bytes bytes,
+rt_err pr_validate(const ProtobufCMessageDescriptor *descriptor, struct rt_bytes bytes,
 	struct rt_errinfo *info);
 
 /* Validates and unpacks a message. Returns NULL if validation fails or memory runs out. If
@@ -37,8 +37,8 @@ void *pr_validate_unpack(const ProtobufCMessageDescriptor *descriptor,
 /* Like pr_validate and pr_validate_unpack, without the limit on the number of fields. Use them for
  * the events, replies and snapshots that an aggregate has serialized: these were in memory before,
  * and whatever was accepted must stay readable. */
-RT_NODISCARD rt_err pr_validate_large(const ProtobufCMessageDescriptor *descriptor,
-	struct rt_bytes bytes, struct rt_errinfo *info);
+rt_err pr_validate_large(const ProtobufCMessageDescriptor *descriptor, struct rt_bytes bytes,
+	struct rt_errinfo *info);
 void *pr_validate_unpack_large(const ProtobufCMessageDescriptor *descriptor,
 	ProtobufCAllocator *allocator, struct rt_bytes bytes);
 

@@ -9,7 +9,6 @@
 #ifndef PROTO_WIRE_H
 #define PROTO_WIRE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "proto/trace.h"

@@ -18,9 +18,9 @@ static bool audit_log_decide(
 	}
 	if (command->message->descriptor == &troupe__access__nothing__descriptor) {
 		Troupe__Access__Entry mark = TROUPE__ACCESS__ENTRY__INIT;
-		mark.what = (char *)(uintptr_t) "the retention rule removes earlier entries once "
-						"they are old";
-		mark.outcome = (char *)(uintptr_t) "ok";
+		mark.what = (char *)(uintptr_t)"the retention rule removes earlier entries once "
+					       "they are old";
+		mark.outcome = (char *)(uintptr_t)"ok";
 		mark.times = 1;
 		mark.at_ms = command->time_ms;
 		troupe_emit(out, &mark.base);

@@ -55,7 +55,7 @@ struct ac_permission {
 
 /* Converts a preset or permission, as a user typed it, to the canonical spelling that is stored.
  * Returns RT_E_INVAL if it is malformed; `info` then says what is wrong and shows the syntax. */
-RT_NODISCARD rt_err ac_permission_normalize(
+rt_err ac_permission_normalize(
 	const char *typed, char out[AC_PERMISSION_TEXT], struct rt_errinfo *info);
 /* Expands a stored preset or permission into the permissions that it stands for, and returns their
  * number. Returns 0 if this version does not know the text, as when a later version wrote it. */

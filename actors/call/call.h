@@ -11,7 +11,6 @@
 #define ACTORS_CALL_CALL_H
 
 #include <protobuf-c/protobuf-c.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "proto/wire.h"

@@ -38,10 +38,7 @@ enum {
 
 /* Initializes a struct rt_bytes from a string literal or NULL. For NULL the size is meaningless,
  * and is never used. */
-#define TEXT(text)                                        \
-	{                                                 \
-		(const uint8_t *)(text), sizeof(text) - 1 \
-	}
+#define TEXT(text) {(const uint8_t *)(text), sizeof(text) - 1}
 #define ROW(id, kinds, type, name, server, feature, flags, permission) \
 	{TEXT(type), TEXT(name), KINDS_##kinds, AC_BY_##server,        \
 		(flags) | ((KINDS_##kinds & ~KINDS_READ) == 0 ? READS : 0)},

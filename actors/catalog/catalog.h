@@ -87,9 +87,8 @@ void ac_catalog_save(const struct ac_registry *registry,
 /* Checks that the catalog has capacity for those of `types` that it does not have yet. `by` is the
  * name of the worker's token, or empty. Returns RT_E_FULL otherwise; `info` then names the limit
  * and the remedy. */
-RT_NODISCARD rt_err ac_catalog_admit(const struct ac_registry *registry,
-	const struct ac_type *const *types, size_t count, struct rt_bytes by,
-	struct rt_errinfo *info);
+rt_err ac_catalog_admit(const struct ac_registry *registry, const struct ac_type *const *types,
+	size_t count, struct rt_bytes by, struct rt_errinfo *info);
 /* Returns true if the catalog's limits allow one more entry for a release that it already has. Such
  * a repeated entry makes that release the one that clients see, as in a rollback. */
 bool ac_catalog_may_repeat(const struct ac_registry *registry, const struct ac_type *type);

@@ -65,7 +65,7 @@ const char *ac_catalog_first_token(const struct ac_catalog *catalog, const struc
 /* ---- catalog_load.c ---- */
 /* Like ac_registry_declare, but builds only a stub: a placeholder with the names and versions of
  * the events, for a dropped declaration. `number` makes the stub unique. */
-RT_NODISCARD rt_err ac_catalog_declare_stub(const struct ac_registry *registry,
+rt_err ac_catalog_declare_stub(const struct ac_registry *registry,
 	const Troupe__Work__Type *declared, uint64_t number, const struct ac_type **out,
 	struct rt_errinfo *info);
 /* Returns the full declaration if `type` is a stub (the placeholder of a dropped declaration), and

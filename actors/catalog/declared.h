@@ -25,15 +25,14 @@
 /* Builds the type for one worker's declaration. Equal declarations give the same pointer. Returns
  * RT_E_INVAL, with the reason in `info`, if the declaration is invalid, and RT_E_EXISTS if an
  * aggregate in the node has the same name. */
-RT_NODISCARD rt_err ac_registry_declare(const struct ac_registry *registry,
+rt_err ac_registry_declare(const struct ac_registry *registry,
 	const Troupe__Work__Type *declaration, const struct ac_type **out, struct rt_errinfo *info);
 /* Like ac_registry_declare, but the type is reference-counted: for a declaration that a caller has
  * sent and that may never enter the catalog. The last ac_registry_release frees the type, unless
  * ac_registry_declare has returned it meanwhile. `by` is the name of the caller's token, or empty.
  * Returns RT_E_FULL if held types already use the token's share of memory (fair_share.h). */
-RT_NODISCARD rt_err ac_registry_hold(const struct ac_registry *registry,
-	const Troupe__Work__Type *declaration, struct rt_bytes by, const struct ac_type **out,
-	struct rt_errinfo *info);
+rt_err ac_registry_hold(const struct ac_registry *registry, const Troupe__Work__Type *declaration,
+	struct rt_bytes by, const struct ac_type **out, struct rt_errinfo *info);
 /* Takes another reference to a type that the caller already holds. */
 void ac_registry_retain(const struct ac_registry *registry, const struct ac_type *type);
 /* Drops one reference to a type from ac_registry_hold; does nothing if `type` is NULL. */

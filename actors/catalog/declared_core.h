@@ -107,8 +107,7 @@ void *ac_declared_table(struct rt_arena *arena, size_t count, size_t size);
 /* ---- declared_check.c ---- */
 /* Validates a declaration. Also sorts its messages and enums by name, and fills in event versions
  * that were left at 0. */
-RT_NODISCARD rt_err ac_declared_check(
-	Troupe__Work__Type *type, struct rt_arena *arena, struct rt_errinfo *info);
+rt_err ac_declared_check(Troupe__Work__Type *type, struct rt_arena *arena, struct rt_errinfo *info);
 
 /* ---- shapes.c ---- */
 /* Prepares the checks of shapes.h for a valid declaration. Returns NULL if it uses protobuf. */

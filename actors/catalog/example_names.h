@@ -55,7 +55,7 @@ enum ac_example_state {
 
 /* Like ac_registry_add_application, but marks the application as a built-in example, whose type
  * names a worker may take over. */
-RT_NODISCARD rt_err ac_registry_add_example(struct ac_registry *registry,
+rt_err ac_registry_add_example(struct ac_registry *registry,
 	const struct troupe_application *application, struct rt_errinfo *info);
 
 enum ac_example_state ac_example_state(const struct ac_registry *registry, struct rt_bytes type);
@@ -83,7 +83,7 @@ void ac_example_note_events(const struct ac_registry *registry, struct rt_bytes 
 bool ac_example_has_events(const struct ac_registry *registry, struct rt_bytes type);
 /* Returns RT_E_EXISTS, with advice in `info`, if a worker cannot declare `type` because a built-in
  * example has that name and cannot give it up. */
-RT_NODISCARD rt_err ac_example_check(
+rt_err ac_example_check(
 	const struct ac_registry *registry, const char *type, struct rt_errinfo *info);
 /* Returns an example's type name that is reserved for a worker but should be freed again, because
  * the example has stored events or the worker's takeover has stalled. Returns NULL if there is

@@ -15,9 +15,9 @@ bool ac_type_is_never_alone(const struct ac_type *type, struct rt_bytes command)
 void ac_type_declare_never_alone(const struct ac_type *type, Troupe__Work__Type *out);
 
 /* Validates the table that a module exports, and adds it to the module's aggregates. */
-RT_NODISCARD rt_err ac_registry_add_never_alone(struct ac_registry *registry,
+rt_err ac_registry_add_never_alone(struct ac_registry *registry,
 	const struct troupe_never_alone *table, struct rt_errinfo *info);
 /* Checks that type->never_alone names only commands of the type. */
-RT_NODISCARD rt_err ac_never_alone_check(const Troupe__Work__Type *type, struct rt_errinfo *info);
+rt_err ac_never_alone_check(const Troupe__Work__Type *type, struct rt_errinfo *info);
 
 #endif

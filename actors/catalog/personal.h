@@ -51,7 +51,7 @@ struct ac_by {
 struct ac_by ac_mark_by(const Troupe__Work__Personal *mark);
 
 /* Validates the table that a module exports, and adds it to the module's aggregates. */
-RT_NODISCARD rt_err ac_registry_add_personal(
+rt_err ac_registry_add_personal(
 	struct ac_registry *registry, const struct troupe_personal *table, struct rt_errinfo *info);
 
 /* Sets the kinds of people whom PR_METADATA_SUBJECT names, which is personal without a marker. The
@@ -62,13 +62,12 @@ bool ac_registry_has_sender_kind(const struct ac_registry *registry, struct rt_b
 /* Checks type->personal against the type's events, whose messages must be sorted, and fills in
  * versions that were left at 0 (schema_personal.c). With JSON, a path that names a member of a union
  * or tuple becomes a plain path and a route, which are allocated in `arena`. */
-RT_NODISCARD rt_err ac_personal_check(
-	Troupe__Work__Type *type, struct rt_arena *arena, struct rt_errinfo *info);
+rt_err ac_personal_check(Troupe__Work__Type *type, struct rt_arena *arena, struct rt_errinfo *info);
 /* Checks one of the type's markers against the releases that declared the fields of the marker's
  * version, which a release that only upcasts that version does not. Returns RT_E_INVAL if there are
  * such releases and the marker fits none of them. */
-RT_NODISCARD rt_err ac_personal_check_stored(const struct ac_registry *registry,
-	const struct ac_type *type, const Troupe__Work__Personal *mark, struct rt_errinfo *info);
+rt_err ac_personal_check_stored(const struct ac_registry *registry, const struct ac_type *type,
+	const Troupe__Work__Personal *mark, struct rt_errinfo *info);
 
 /* Removes the first component from a path such as "lines.note", and returns it. */
 static inline struct rt_bytes ac_path_take(struct rt_bytes *path)

@@ -27,26 +27,25 @@ void ac_registry_free(struct ac_registry *registry); /* also unloads the modules
 /* Validates an aggregate (names, versions, upcaster chains, required functions) and adds it.
  * Returns RT_E_INVAL, with the reason in `info`, if it is invalid, and RT_E_EXISTS if its type name
  * is already taken. */
-RT_NODISCARD rt_err ac_registry_add(struct ac_registry *registry,
-	const struct troupe_aggregate *aggregate, struct rt_errinfo *info);
+rt_err ac_registry_add(struct ac_registry *registry, const struct troupe_aggregate *aggregate,
+	struct rt_errinfo *info);
 /* Adds each aggregate of a NULL-terminated list. `from` names their application or module, for use
  * in messages. */
-RT_NODISCARD rt_err ac_registry_add_all(struct ac_registry *registry, const char *from,
+rt_err ac_registry_add_all(struct ac_registry *registry, const char *from,
 	const struct troupe_aggregate *const *aggregates, struct rt_errinfo *info);
 /* Validates a projection with ps_view_check and adds it. Returns RT_E_EXISTS if its name is
  * taken. */
-RT_NODISCARD rt_err ac_registry_add_projection(struct ac_registry *registry,
+rt_err ac_registry_add_projection(struct ac_registry *registry,
 	const struct troupe_projection *projection, struct rt_errinfo *info);
 /* Validates and adds an application with its aggregates and projections. Its read models, process
  * managers and routes can then be found through ac_registry_application_at. */
-RT_NODISCARD rt_err ac_registry_add_application(struct ac_registry *registry,
+rt_err ac_registry_add_application(struct ac_registry *registry,
 	const struct troupe_application *application, struct rt_errinfo *info);
 /* Loads a shared object and adds what it exports: aggregates (troupe_module), projections
  * (troupe_projections) or an application (troupe_application). Refuses a world-writable file, a
  * file name that does not match [A-Za-z0-9._-]{1,64}, and a module built for another ABI version.
  * Inside the module, its own symbols take precedence over those of the program. */
-RT_NODISCARD rt_err ac_registry_load(
-	struct ac_registry *registry, const char *file, struct rt_errinfo *info);
+rt_err ac_registry_load(struct ac_registry *registry, const char *file, struct rt_errinfo *info);
 
 /* Returns the path of the module that contains the address `object`, or NULL if the address belongs
  * to the program itself. */
@@ -92,8 +91,8 @@ const struct troupe_upcast *ac_event_upcaster(
 /* Checks whether the type can read a stored event, and sets *out_index to the event's index in its
  * table. Returns RT_E_VERSION, with the reason in `info`, if the event is unknown, its version is
  * too new, or no upcaster leads from its version to the current one. */
-RT_NODISCARD rt_err ac_type_reads(const struct ac_type *type, struct rt_bytes manifest,
-	uint32_t version, int *out_index, struct rt_errinfo *info);
+rt_err ac_type_reads(const struct ac_type *type, struct rt_bytes manifest, uint32_t version,
+	int *out_index, struct rt_errinfo *info);
 
 /* ac_call_no_type fails a call whose aggregate type this node does not know. If `sure` is set, the
  * cluster does not know the type either, and the code is NOT_FOUND. Otherwise the cluster could not

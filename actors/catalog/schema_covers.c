@@ -126,7 +126,7 @@ struct covering {
 	/* Pairs of shapes assumed compatible: they have passed, or are being compared now. */
 	struct shape_pair {
 		const Troupe__Work__Shape *reader, *writer;
-	} * pairs;
+	} *pairs;
 	size_t count, cap;
 	uint32_t steps, depth;
 	/* True when comparing an event, where a changed default value is a mismatch. False for a

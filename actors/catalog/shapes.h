@@ -32,11 +32,11 @@ uint32_t ac_shapes_leniency(const char *language);
 /* Checks a command or query, whose payload must be well-formed JSON. Returns RT_E_INVAL with a text
  * such as: field lines[0].sku: expected text, found 7. A message passes if the type uses protobuf
  * or does not declare the message's fields. */
-RT_NODISCARD rt_err ac_shapes_check_call(const struct ac_type *type,
-	const struct ac_message *message, uint32_t leniency, struct rt_errinfo *info);
+rt_err ac_shapes_check_call(const struct ac_type *type, const struct ac_message *message,
+	uint32_t leniency, struct rt_errinfo *info);
 /* Checks an event's payload against the newest version of the event at `index`. The error text
  * quotes no value and no map key, so it may be logged. */
-RT_NODISCARD rt_err ac_shapes_check_event(const struct ac_type *type, uint32_t index,
-	struct rt_bytes payload, struct rt_errinfo *info);
+rt_err ac_shapes_check_event(const struct ac_type *type, uint32_t index, struct rt_bytes payload,
+	struct rt_errinfo *info);
 
 #endif

@@ -2,6 +2,7 @@
  * shapes.c), in one pass. Only the value of a union is read repeatedly: once to find its tag, and
  * then once for each alternative that the tag allows. */
 #include <math.h>
+#include <stdckdint.h>
 
 #include "actors/catalog/declared_core.h"
 #include "actors/catalog/shapes_core.h"
@@ -207,8 +208,8 @@ static bool shape_is_integer(const struct ac_shape *shape, struct rt_bytes value
 	bool overflows = false;
 	size_t at = negative;
 	for (; at < text.size && (uint8_t)(text.data[at] - '0') <= 9; at++) {
-		overflows |= __builtin_mul_overflow(number, 10, &number);
-		overflows |= __builtin_add_overflow(number, text.data[at] - '0', &number);
+		overflows |= ckd_mul(&number, number, 10);
+		overflows |= ckd_add(&number, number, text.data[at] - '0');
 	}
 	if (at == text.size) {
 		return at > negative && !overflows && number <= most;

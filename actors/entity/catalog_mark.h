@@ -17,13 +17,13 @@
 
 /* Reads the shard's stored catalog mark (the catalog length that a leader last wrote into the log)
  * at startup. Call it after the catalog has been loaded. */
-RT_NODISCARD rt_err ac_catalog_mark_load(struct ac_shard *shard, struct rt_errinfo *info);
+rt_err ac_catalog_mark_load(struct ac_shard *shard, struct rt_errinfo *info);
 /* Returns the catalog mark (the length of this node's copy of the catalog) to write into the next
  * record of a worker's entity, or 0 if the record needs no mark. */
 uint64_t ac_catalog_mark_next(const struct ac_shard *shard);
 /* If the record has a catalog mark (the catalog length that its readers need), adds a metadata row
  * with that mark to the round. Can fail with RT_E_NOMEM. */
-RT_NODISCARD rt_err ac_catalog_mark_note(
+rt_err ac_catalog_mark_note(
 	struct ac_shard *shard, struct ps_round *round, const struct ps_record *record);
 /* Returns true if this node knows every release that has written to its replica of the shard. */
 bool ac_catalog_mark_is_reached(const struct ac_shard *shard);

@@ -17,7 +17,6 @@
 #ifndef ACTORS_ENTITY_CLOCKS_H
 #define ACTORS_ENTITY_CLOCKS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define AC_CLOCKS_MAX 64u

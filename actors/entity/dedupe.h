@@ -14,7 +14,6 @@
 #ifndef ACTORS_ENTITY_DEDUPE_H
 #define ACTORS_ENTITY_DEDUPE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "actors/entity/id_filter.h"

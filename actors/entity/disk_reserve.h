@@ -11,7 +11,6 @@
 #ifndef ACTORS_ENTITY_DISK_RESERVE_H
 #define ACTORS_ENTITY_DISK_RESERVE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct pr_call;

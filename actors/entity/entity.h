@@ -114,11 +114,11 @@ void ac_entity_count_load(struct ac_entity *entity, bool is_cached);
 /* Applies the events of one stored record, up to `upto_seq`, to a state whose sequence number is
  * *seq, and advances *seq. Skips events at or below *seq. After a gap in the sequence numbers, the
  * record of a carry command (PS_BOUNDARY_BEGINS) is applied to a fresh state. */
-RT_NODISCARD rt_err ac_replay(struct ac_codec *codec, const struct ac_type *type, void *state,
-	uint64_t *seq, uint64_t upto_seq, struct rt_bytes record, struct rt_errinfo *info);
+rt_err ac_replay(struct ac_codec *codec, const struct ac_type *type, void *state, uint64_t *seq,
+	uint64_t upto_seq, struct rt_bytes record, struct rt_errinfo *info);
 /* Restores a freshly initialized state from a snapshot. Returns false if the snapshot cannot be
  * used; the caller must then replay all events. */
-RT_NODISCARD bool ac_restore(struct ac_codec *codec, const struct ac_type *type,
+[[nodiscard]] bool ac_restore(struct ac_codec *codec, const struct ac_type *type,
 	struct rt_bytes pid, void *state, const struct ps_snapshot *snapshot);
 
 /* Takes a snapshot if the state has changed enough since the last one (snapshot.c). */
@@ -164,8 +164,8 @@ struct ac_decision {
 };
 /* Validates the timers and effects that an accepted command asks for (actors/module/plans.h), and
  * stores them in decision->timers. */
-RT_NODISCARD rt_err ac_decision_plan(struct ac_entity *entity, const struct ac_call *call,
-	struct rt_bytes plans, struct ac_decision *decision, struct rt_errinfo *info);
+rt_err ac_decision_plan(struct ac_entity *entity, const struct ac_call *call, struct rt_bytes plans,
+	struct ac_decision *decision, struct rt_errinfo *info);
 /* Returns true, with the call failed as CONFLICT, if a timer sent the command and that timer has
  * since been cleared or replaced. */
 bool ac_decision_is_outdated(struct ac_call *call);

@@ -30,13 +30,13 @@ void ac_versions_done(struct ac_versions *versions);
 
 /* Notes an event that this node created. If the event is the first of its version, adds the
  * version's row to the write batch `round`. Returns RT_E_NOMEM if memory is short. */
-RT_NODISCARD rt_err ac_versions_add(struct ac_versions *versions, struct ps_round *round,
-	struct rt_bytes pid, struct rt_bytes manifest, uint32_t version);
+rt_err ac_versions_add(struct ac_versions *versions, struct ps_round *round, struct rt_bytes pid,
+	struct rt_bytes manifest, uint32_t version);
 /* Like ac_versions_add, for each event of a record that another node wrote. If this node's
  * aggregates cannot read one of the events, it still adds the rows of all event versions, and then
  * returns RT_E_VERSION; `info` names the event. Events of a type that the registry lacks are always
  * accepted, because nothing on this node reads them. */
-RT_NODISCARD rt_err ac_versions_record(struct ac_versions *versions, struct ps_round *round,
+rt_err ac_versions_record(struct ac_versions *versions, struct ps_round *round,
 	const struct ac_registry *registry, const struct ps_record *record,
 	struct rt_errinfo *info);
 
@@ -48,13 +48,13 @@ struct rt_bytes ac_versions_key(uint8_t key[AC_VERSIONS_KEY_BYTES], struct rt_by
 
 /* Like ac_versions_add, for each event of a record, but writes directly to a store that is being
  * filled and has no writer thread. */
-RT_NODISCARD rt_err ac_versions_store(struct ac_versions *versions, struct ps_store *store,
+rt_err ac_versions_store(struct ac_versions *versions, struct ps_store *store,
 	const struct ps_record *record, struct rt_errinfo *info);
 
 /* Checks at startup that the registry's aggregates can read all events that the store may hold.
  * Returns RT_E_VERSION if not; `info` names the first such event. A type without any aggregate only
  * causes a warning in the log. */
-RT_NODISCARD rt_err ac_versions_check(
+rt_err ac_versions_check(
 	struct ps_store *store, const struct ac_registry *registry, struct rt_errinfo *info);
 
 #endif

@@ -49,8 +49,8 @@ static inline bool ac_page_full(const struct ac_page *page)
  * `from_seq` is not NULL, skips events below *from_seq and advances it. Returns RT_E_FULL if the
  * page is now full; with `from_seq`, some of the record's events may then be left out. Returns
  * RT_E_CORRUPT, and adds nothing, if the record is malformed. */
-RT_NODISCARD rt_err ac_page_add(struct ac_page *page, struct ac_codec *codec,
-	const struct ac_page_row *row, uint64_t *from_seq);
+rt_err ac_page_add(struct ac_page *page, struct ac_codec *codec, const struct ac_page_row *row,
+	uint64_t *from_seq);
 /* Adds the event PS_CHANGED_EVENT for a patch record, which must have been decoded. */
 void ac_page_add_patch(struct ac_page *page, const struct ac_page_row *row);
 /* Appends an event to `text` as JSON, or {"unreadable": reason} if it cannot be decoded. Allocates

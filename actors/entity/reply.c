@@ -29,7 +29,8 @@ ProtobufCMessage *ac_payload_read(
 		message = protobuf_c_message_unpack(
 			descriptor, &codec->allocator, payload.size, payload.data);
 		if (message == NULL) {
-			rt_errinfo_set(&info, RT_E_PROTO, "payload is not a %s", descriptor->name);
+			(void)rt_errinfo_set(
+				&info, RT_E_PROTO, "payload is not a %s", descriptor->name);
 		}
 	}
 	rt_bytes_free(packed);

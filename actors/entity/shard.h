@@ -235,7 +235,7 @@ struct ac_shard {
 
 /* Submits a job to the reader threads. Returns RT_E_FULL if their queue is full, and RT_E_CLOSED
  * once the node is stopping. */
-RT_NODISCARD rt_err ac_host_read(struct ac_host *host, struct ps_job *job);
+rt_err ac_host_read(struct ac_host *host, struct ps_job *job);
 /* Like ac_host_read, but job->done always runs: at once, with the error in *job_err, if the job is
  * not accepted. Otherwise *job_err is not touched, since it then belongs to the reader thread. */
 void ac_host_read_or_fail(struct ac_host *host, struct ps_job *job, rt_err *job_err);

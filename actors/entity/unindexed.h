@@ -17,7 +17,7 @@
 struct ac_unindexed {
 	struct ac_unindexed_row {
 		uint64_t offset, hash;
-	} * rows; /* a ring whose size is a power of two */
+	} *rows; /* a ring whose size is a power of two */
 	uint32_t mask, head, count;
 };
 

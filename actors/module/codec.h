@@ -26,7 +26,7 @@ void ac_codec_done(struct ac_codec *codec);
 /* Decodes a stored event into a message of its newest version. Returns RT_E_VERSION if the event is
  * newer than this program knows, or if no chain of upcasters leads from its version to the current
  * one. */
-RT_NODISCARD rt_err ac_codec_read(struct ac_codec *codec, const struct ac_type *type,
+rt_err ac_codec_read(struct ac_codec *codec, const struct ac_type *type,
 	const struct ps_event *stored, struct troupe_event *out, struct rt_errinfo *info);
 
 /* Returns true if a stored payload is JSON. The first byte is enough to tell: in protobuf a '{'
@@ -38,7 +38,7 @@ static inline bool ac_codec_is_json(struct rt_bytes payload)
 /* Appends a stored event to `out` as JSON. An event of an aggregate in the node is upcast to its
  * newest version; an event of a worker's aggregate keeps its stored version. Returns RT_E_NOTFOUND
  * if neither an aggregate in the node nor the catalog knows the event. */
-RT_NODISCARD rt_err ac_codec_print(struct ac_codec *codec, struct rt_bytes type_name,
+rt_err ac_codec_print(struct ac_codec *codec, struct rt_bytes type_name,
 	const struct ps_event *stored, struct pr_buffer *out, struct rt_errinfo *info);
 
 #endif

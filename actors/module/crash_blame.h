@@ -33,12 +33,12 @@ void ac_blame_replay(const struct troupe_aggregate *aggregate, const struct ps_r
  * model. `reader` must be the name pointer from that consumer's declaration, because its address
  * identifies the module. Returns RT_E_INVAL if the event is quarantined for this function; the
  * caller must not run the function then. */
-RT_NODISCARD rt_err ac_blame_event(const char *what, const char *reader,
-	const struct troupe_view_event *event, struct rt_errinfo *info);
+rt_err ac_blame_event(const char *what, const char *reader, const struct troupe_view_event *event,
+	struct rt_errinfo *info);
 /* Attributes a crash in an upcaster to the stored event's bytes, so that a quarantine covers every
  * event with the same bytes, whoever reads it. Returns RT_E_INVAL if such events are quarantined;
  * the caller must not run the upcaster then. */
-RT_NODISCARD rt_err ac_blame_upcast(const struct troupe_aggregate *aggregate, struct rt_bytes id,
+rt_err ac_blame_upcast(const struct troupe_aggregate *aggregate, struct rt_bytes id,
 	const struct ps_event *stored, struct rt_errinfo *info);
 
 /* Checks a call on its way to an entity. Returns true, with the call failed as QUARANTINED, if the

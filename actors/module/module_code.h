@@ -17,7 +17,7 @@
 
 /* Computes the digest of a module's file. The digest is never 0. Returns RT_E_IO if the file cannot
  * be read. */
-RT_NODISCARD rt_err ac_module_digest(const char *file, uint64_t *out, struct rt_errinfo *info);
+rt_err ac_module_digest(const char *file, uint64_t *out, struct rt_errinfo *info);
 /* Returns a hash by which a renamed process manager is recognized. It covers the aggregate types
  * and the tag that it follows, the size of the module's machine code, and the offsets of the
  * functions in that code. It omits the code's bytes, because a longer name moves the constants that

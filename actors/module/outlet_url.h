@@ -32,7 +32,6 @@ bool ac_outlet_topic(const char *pattern, struct rt_bytes type, char out[AC_OUTL
 bool ac_outlet_url_is_kafka(const char *text);
 /* Returns RT_E_INVAL or RT_E_TOOLARGE if the URL is invalid. The error quotes nothing of the URL,
  * which may contain a secret. */
-RT_NODISCARD rt_err ac_outlet_url_read(
-	const char *text, struct ac_outlet_url *out, struct rt_errinfo *info);
+rt_err ac_outlet_url_read(const char *text, struct ac_outlet_url *out, struct rt_errinfo *info);
 
 #endif

@@ -24,8 +24,7 @@ size_t ac_parts_unpack(struct rt_bytes payload, struct pr_call out[PR_PARTS_MAX]
 struct pr_call ac_parts_first(struct rt_bytes payload);
 /* Like pr_parts_read, but also validates the parts' entity ids. Nodes of every version reject a
  * payload that fails this check. */
-RT_NODISCARD rt_err ac_parts_check(
-	struct rt_bytes payload, struct pr_parts *out, struct rt_errinfo *info);
+rt_err ac_parts_check(struct rt_bytes payload, struct pr_parts *out, struct rt_errinfo *info);
 /* Returns the message type of the command's reply, or NULL if it has none or this node does not run
  * its aggregate. */
 const ProtobufCMessageDescriptor *ac_parts_reply_of(

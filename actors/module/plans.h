@@ -49,7 +49,7 @@ struct ac_planning {
 /* Validates the timers and effects of a packed Outcome, and encodes them for a record into
  * *out_timers. Ignores the Outcome's other fields. On an error, `info` says which rule the
  * aggregate broke. */
-RT_NODISCARD rt_err ac_plans_read(const struct ac_planning *planning, struct rt_bytes outcome,
+rt_err ac_plans_read(const struct ac_planning *planning, struct rt_bytes outcome,
 	struct rt_arena *arena, struct rt_bytes *out_timers, struct rt_errinfo *info);
 
 /* Returns true if `name` is a valid name for a timer or a schedule. */
@@ -65,12 +65,11 @@ struct rt_bytes ac_effect_pack(const struct troupe_effect *effect, const uint32_
  * Otherwise returns a description of the problem that quotes nothing of the line. */
 const char *ac_effect_check_header(const char *line);
 /* Validates an effect's URL, and writes its HOST:PORT in lower case to `out`. */
-RT_NODISCARD rt_err ac_effect_destination(
-	const char *url, char out[PS_QUEUE_MAX + 1], struct rt_errinfo *info);
+rt_err ac_effect_destination(const char *url, char out[PS_QUEUE_MAX + 1], struct rt_errinfo *info);
 /* Validates a packed Effect, and fills in `queue`, `what`, `command` and `payload` of the timer
  * that stores it. Does not validate the payload. */
-RT_NODISCARD rt_err ac_effect_read(struct rt_bytes packed, struct rt_arena *arena,
-	struct ps_timer *out, struct rt_errinfo *info);
+rt_err ac_effect_read(struct rt_bytes packed, struct rt_arena *arena, struct ps_timer *out,
+	struct rt_errinfo *info);
 
 /* ---- effect_outcome.c ---- */
 struct ac_outcome {

@@ -11,8 +11,8 @@
  * allocation that includes its tables, and the caller frees it with free(). *out is NULL if `given`
  * is already an ordinary aggregate. Returns RT_E_INVAL, with the reason in `info`, if the rules are
  * invalid. */
-RT_NODISCARD rt_err ac_rules_adapt(const struct troupe_aggregate *given,
-	struct troupe_aggregate **out, struct rt_errinfo *info);
+rt_err ac_rules_adapt(const struct troupe_aggregate *given, struct troupe_aggregate **out,
+	struct rt_errinfo *info);
 
 /* For tests. Returns the name of a field of the state that points to memory that will not last,
  * such as the stack. Returns NULL if there is no such field, or if the aggregate manages its own

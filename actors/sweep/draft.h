@@ -20,7 +20,7 @@ void ac_draft_free(struct ac_draft *draft); /* does nothing if `draft` is NULL *
 
 /* Takes the entity's next record. Returns RT_E_AGAIN if the history must be passed again from its
  * start. After any other error the entity cannot be changed, and `info` says why. */
-RT_NODISCARD rt_err ac_draft_take(
+rt_err ac_draft_take(
 	struct ac_draft *draft, uint64_t offset, struct rt_bytes bytes, struct rt_errinfo *info);
 
 /* Takes an earlier record that needs no change, as it was `before` and `after` its existing
@@ -35,7 +35,6 @@ struct ac_drafted {
 	uint64_t seq;          /* sequence number of the entity's last event */
 	bool partial;
 };
-RT_NODISCARD rt_err ac_draft_finish(
-	struct ac_draft *draft, struct ac_drafted *out, struct rt_errinfo *info);
+rt_err ac_draft_finish(struct ac_draft *draft, struct ac_drafted *out, struct rt_errinfo *info);
 
 #endif

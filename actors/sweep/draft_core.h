@@ -40,7 +40,7 @@ struct ac_draft {
 		/* Such a value had an id in an object around it, which the first person named may
 		 * contradict. */
 		bool is_unconfirmed;
-	} * owners;
+	} *owners;
 	struct ps_pid_table texts, names;
 	struct ac_splices splices;
 	struct pr_buffer old, insert;
@@ -48,7 +48,7 @@ struct ac_draft {
 		struct rt_bytes packed;
 		struct pr_buffer seqs; /* sequence numbers of the changed events, as ",1,2" */
 		uint32_t events;
-	} * records;
+	} *records;
 	/* The patch omits the items of `records` before index `first`, so that it fits into one log
 	 * record. */
 	size_t first, count, cap, bytes;

@@ -64,7 +64,7 @@ enum ac_value_kind ac_value_read(const struct ac_value *value, struct pr_buffer 
 void ac_value_put_text(const struct ac_value *value, const char *text, struct pr_buffer *out);
 /* Like ac_value_put_text, for a whole field and any JSON value. Returns RT_E_INVAL if that is not
  * JSON, or does not fit a protobuf field. */
-RT_NODISCARD rt_err ac_value_put_json(const struct ac_value *value, const char *json,
-	struct pr_buffer *out, struct rt_errinfo *info);
+rt_err ac_value_put_json(const struct ac_value *value, const char *json, struct pr_buffer *out,
+	struct rt_errinfo *info);
 
 #endif

@@ -25,6 +25,6 @@ bool ac_pending_may_be_copy(struct ac_plan *plan, const struct ps_timer *row);
 /* Counts in plan->counts.pending the timers, effects and schedules that may still hold the values
  * to be erased, and names the first in plan->pending_why. Call it after ac_plan_survey has read the
  * log. Blocks on the disk. */
-RT_NODISCARD rt_err ac_pending_survey(struct ac_plan *plan);
+rt_err ac_pending_survey(struct ac_plan *plan);
 
 #endif

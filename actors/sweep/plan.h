@@ -100,7 +100,7 @@ struct ac_plan {
 	 * again; 0 if there is none. */
 	struct ac_plan_stop {
 		uint64_t event, command;
-	} * stops;
+	} *stops;
 	struct ac_sagas sagas;
 	char awaited_why[RT_ERRINFO_TEXT];
 	/* The name of a subscription that has not read some of the removed events, or NULL. Points
@@ -138,8 +138,8 @@ struct ac_plan {
 
 /* The two phases of planning a sweep: survey the shard's log, then describe what to remove. Each
  * call does one step, and returns RT_E_AGAIN while steps remain. */
-RT_NODISCARD rt_err ac_plan_survey(struct ac_plan *plan);
-RT_NODISCARD rt_err ac_plan_describe(struct ac_plan *plan);
+rt_err ac_plan_survey(struct ac_plan *plan);
+rt_err ac_plan_describe(struct ac_plan *plan);
 /* Lets a finished survey (ac_plan_survey) continue over newer records, up to the offset
  * `committed`. */
 void ac_plan_extend(struct ac_plan *plan, uint64_t committed);
@@ -197,7 +197,6 @@ void ac_plan_note_missed(struct ac_plan *plan, struct rt_bytes type);
  * the step after its record. */
 typedef rt_err ac_plan_take_fn(
 	void *arg, uint64_t offset, struct rt_bytes bytes, const struct ps_record *record);
-RT_NODISCARD rt_err ac_plan_read(
-	struct ac_plan *plan, uint64_t upto, ac_plan_take_fn *take, void *arg);
+rt_err ac_plan_read(struct ac_plan *plan, uint64_t upto, ac_plan_take_fn *take, void *arg);
 
 #endif

@@ -45,7 +45,7 @@ struct ac_removal_note {
 
 /* Reads the shard's horizons: for each aggregate type and kind of removal, the log offset and time
  * that earlier removals have reached. Blocks on the disk. */
-RT_NODISCARD rt_err ac_removals_load(struct ac_plan *plan);
+rt_err ac_removals_load(struct ac_plan *plan);
 void ac_removals_done(struct ac_removals *removals);
 
 /* Notes that the sweep removes or changes data of the entity's type. The sweep status uses this to

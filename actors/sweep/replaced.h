@@ -16,7 +16,7 @@
 struct ac_intervals {
 	struct ac_interval {
 		uint64_t from, upto;
-	} * at;
+	} *at;
 	size_t count, cap;
 };
 
@@ -29,7 +29,7 @@ struct ac_replaced {
 		/* An interval around the log offsets that this sweep record describes and that no
 		 * later sweep describes again; from > upto if there are none. */
 		struct ac_interval needed;
-	} * records; /* in offset order */
+	} *records; /* in offset order */
 	size_t count;
 	struct ac_intervals described; /* offsets that the new sweep's ranges cover so far */
 	/* `kept` is the offset of the last earlier SweepRange record that the new sweep cannot
@@ -39,8 +39,8 @@ struct ac_replaced {
 };
 
 /* Reads the records of sweeps up to the offset `upto`, which must be indexed. */
-RT_NODISCARD rt_err ac_replaced_load(struct ac_replaced *replaced, struct ps_store *store,
-	uint32_t shard, uint64_t upto, struct rt_errinfo *info);
+rt_err ac_replaced_load(struct ac_replaced *replaced, struct ps_store *store, uint32_t shard,
+	uint64_t upto, struct rt_errinfo *info);
 void ac_replaced_done(struct ac_replaced *replaced);
 
 enum ac_replaced_verdict {

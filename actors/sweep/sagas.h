@@ -55,10 +55,10 @@ struct ac_sagas { /* must be zeroed before use */
 /* These three functions block on the disk. ac_sagas_find_run finds an unfinished run that was
  * triggered by an event of the entity `pid` below the offset `before`. ac_sagas_find_watch finds a
  * watch for that entity's events below the sequence number `before_seq`. */
-RT_NODISCARD rt_err ac_sagas_load(struct ac_plan *plan);
-RT_NODISCARD rt_err ac_sagas_find_run(
+rt_err ac_sagas_load(struct ac_plan *plan);
+rt_err ac_sagas_find_run(
 	struct ac_plan *plan, struct rt_bytes pid, uint64_t before, struct ac_pin *out);
-RT_NODISCARD rt_err ac_sagas_find_watch(
+rt_err ac_sagas_find_watch(
 	struct ac_plan *plan, struct rt_bytes pid, uint64_t before_seq, struct ac_pin *out);
 
 /* An erasure takes two sweeps: the first changes entities, and the second removes old rows of the

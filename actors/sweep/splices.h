@@ -15,7 +15,7 @@ struct ac_splices {
 	struct ac_splice {
 		struct rt_bytes old; /* the bytes to replace; points into the record */
 		size_t at, size;     /* where the new bytes are in `inserted` */
-	} * list;
+	} *list;
 	size_t count, cap;
 	struct pr_buffer inserted;
 };

@@ -34,8 +34,8 @@ extern const struct troupe_aggregate ac_erasures_aggregate;
 
 /* Sets *out to the shard's horizons: how far removals have reached in its log, for each kind of
  * removal and aggregate type. The caller frees *out with protobuf-c. */
-RT_NODISCARD rt_err ac_horizons_read(struct ps_store *store, uint32_t shard,
-	Troupe__Removals__Horizons **out, struct rt_errinfo *info);
+rt_err ac_horizons_read(struct ps_store *store, uint32_t shard, Troupe__Removals__Horizons **out,
+	struct rt_errinfo *info);
 /* Returns the row's Entry, which the caller frees with protobuf-c, or NULL if it has no valid
  * Entry. */
 Troupe__Removals__Entry *ac_removal_entry_of(const struct ps_timer *row);

@@ -15,11 +15,8 @@
 #include "actors/system/run_rows.h"
 #include "persistence/together.h"
 
-#define KIND(place, name, recovery, sweep, erasure)                               \
-	{                                                                         \
-		AC_PLACE_##place, name, AC_RECOVERY_##recovery, AC_SWEEP_##sweep, \
-			AC_ERASURE_##erasure                                      \
-	}
+#define KIND(place, name, recovery, sweep, erasure) \
+	{AC_PLACE_##place, name, AC_RECOVERY_##recovery, AC_SWEEP_##sweep, AC_ERASURE_##erasure}
 #define TABLE(id) AC_CONSUMER_TABLE_TYPE "|" id
 
 /* The META_GROUP entries come first, because every call is checked against them to decide whether

@@ -87,12 +87,11 @@ struct ac_session_options {
 };
 /* Checks whether the token named `by` may open another session now. Returns RT_E_FULL if the token
  * has used up its share of AC_SESSIONS_MAX. */
-RT_NODISCARD rt_err ac_sessions_admit(
-	struct ac_sessions *sessions, struct rt_bytes by, struct rt_errinfo *info);
+rt_err ac_sessions_admit(struct ac_sessions *sessions, struct rt_bytes by, struct rt_errinfo *info);
 /* Opens a session, and copies the options. Returns RT_E_FULL as ac_sessions_admit does, and
  * RT_E_CLOSED after ac_sessions_stop. */
-RT_NODISCARD rt_err ac_sessions_add(struct ac_sessions *sessions,
-	const struct ac_session_options *options, struct rt_errinfo *info);
+rt_err ac_sessions_add(struct ac_sessions *sessions, const struct ac_session_options *options,
+	struct rt_errinfo *info);
 /* Handle a worker's call "work" (deliver results and poll for turns) or "bye" (end the session).
  * call->done runs exactly once, on any thread, possibly before the function returns. */
 void ac_sessions_work(struct ac_sessions *sessions, struct ac_call *call);

@@ -9,7 +9,6 @@
 #define BENCH_THESIS_LINE_H
 
 #include <http_parser.h>
-#include <stdbool.h>
 
 #include "proto/json.h"
 

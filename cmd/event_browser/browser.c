@@ -40,9 +40,7 @@ static const struct troupe_table tables[] = {[EVENTS] = {"events", events_column
 #define PAGE                                                                              \
 	{"before_ms", TROUPE_INTEGER, LAST}, {"before_shard", TROUPE_INTEGER, "0"},       \
 		{"before_pos", TROUPE_INTEGER, "0"}, {"before_idx", TROUPE_INTEGER, "0"}, \
-	{                                                                                 \
-		"limit", TROUPE_INTEGER, "100"                                            \
-	}
+		{"limit", TROUPE_INTEGER, "100"}
 
 static const struct troupe_parameter entity_parameters[] = {{"type", TROUPE_TEXT, NULL},
 	{"id", TROUPE_TEXT, NULL}, {"after_seq", TROUPE_INTEGER, "0"},

@@ -35,11 +35,10 @@ struct cmd_config_file {
 
 /* Reads the whole file. Returns RT_E_IO if the file cannot be read, is not text or exceeds 256 KiB.
  * cmd_config_file_done may be called whatever the result. */
-RT_NODISCARD rt_err cmd_config_file_open(
-	const char *path, struct cmd_config_file *out, struct rt_errinfo *info);
+rt_err cmd_config_file_open(const char *path, struct cmd_config_file *out, struct rt_errinfo *info);
 /* Reads the next line that is not empty or a comment. Sets out->name to NULL at the end of the
  * file. Returns RT_E_INVAL if the line is not `name = value`. */
-RT_NODISCARD rt_err cmd_config_file_next(
+rt_err cmd_config_file_next(
 	struct cmd_config_file *lines, struct cmd_config_line *out, struct rt_errinfo *info);
 /* Removes an INI-style comment (whitespace, then ;) from the line's value, and returns true if
  * there was one. Use it only for settings whose values cannot contain a semicolon. */
@@ -47,8 +46,7 @@ bool cmd_config_file_cut_semicolon(struct cmd_config_file *lines, struct cmd_con
 /* Checks a free-form value for likely mistakes. Returns RT_E_INVAL if the value is not UTF-8, or is
  * unquoted and seems to end in a comment of another syntax, such as //. The message does not
  * include the value. */
-RT_NODISCARD rt_err cmd_config_file_check_value(
-	const struct cmd_config_line *line, struct rt_errinfo *info);
+rt_err cmd_config_file_check_value(const struct cmd_config_line *line, struct rt_errinfo *info);
 void cmd_config_file_done(struct cmd_config_file *lines);
 
 #endif

@@ -46,7 +46,7 @@ bool tr_flag_belongs(const struct tr_flag *flag, const struct tr_command *comman
 const struct tr_flag *tr_flag_find(const char *name, size_t size, const struct tr_command *command);
 /* Parses the option's value and stores it in `options`. Returns RT_E_INVAL if it is invalid; info
  * then says what was expected and what was found. */
-RT_NODISCARD rt_err tr_flag_set(struct tr_options *options, const struct tr_flag *flag,
-	const char *value, struct rt_errinfo *info);
+rt_err tr_flag_set(struct tr_options *options, const struct tr_flag *flag, const char *value,
+	struct rt_errinfo *info);
 
 #endif

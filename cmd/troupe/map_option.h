@@ -7,7 +7,7 @@
 #include "runtime/base/err.h"
 
 /* Sets *out to the JSON on one line, in the arena. Returns RT_E_IO or RT_E_INVAL with the cause. */
-RT_NODISCARD rt_err tr_map_option_read(
+rt_err tr_map_option_read(
 	const char *value, struct rt_arena *arena, struct rt_bytes *out, struct rt_errinfo *info);
 
 #endif

@@ -8,7 +8,6 @@
 #ifndef CMD_TROUPE_OPTIONS_H
 #define CMD_TROUPE_OPTIONS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 
@@ -276,7 +275,7 @@ bool tr_is_end(const char *word);
 
 /* Parses the command line. Returns RT_E_INVAL if it is invalid; info->text then says what is wrong
  * and what was probably meant. */
-RT_NODISCARD rt_err tr_options_read(
+rt_err tr_options_read(
 	int argc, const char *const *argv, struct tr_options *out, struct rt_errinfo *info);
 
 void tr_help(FILE *to);

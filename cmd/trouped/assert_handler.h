@@ -16,7 +16,7 @@
 #define TD_EXIT_STORAGE 70
 
 /* Replaces the C library's __assert_fail, which a failed assert() calls. */
-_Noreturn void td_assertion_failed(const char *what, const char *file, unsigned line,
+[[noreturn]] void td_assertion_failed(const char *what, const char *file, unsigned line,
 	const char *function) __asm__("__assert_fail");
 
 #endif

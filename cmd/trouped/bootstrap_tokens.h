@@ -10,7 +10,7 @@
 #include "cmd/trouped/daemon.h"
 
 /* Checks the files, and sets security->token to the invitation. */
-RT_NODISCARD rt_err td_bootstrap_read(struct td_config_security *security, struct rt_errinfo *info);
+rt_err td_bootstrap_read(struct td_config_security *security, struct rt_errinfo *info);
 /* Adds the tokens that the cluster lacks. Blocks until that is done or the node has to stop. */
 void td_bootstrap_add_tokens(const struct td_daemon *server);
 

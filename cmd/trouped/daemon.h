@@ -55,7 +55,7 @@ struct td_daemon {
 
 /* Creates and starts the parts that `config` asks for. Returns RT_E_CLOSED if a shutdown was
  * requested meanwhile. Call td_daemon_stop after a failure too. */
-RT_NODISCARD rt_err td_daemon_start(struct td_daemon *server, struct rt_errinfo *info);
+rt_err td_daemon_start(struct td_daemon *server, struct rt_errinfo *info);
 /* Stops and frees all parts. The node completes the calls in flight, and their responses are sent
  * before the servers close. */
 void td_daemon_stop(struct td_daemon *server);

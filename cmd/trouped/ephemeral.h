@@ -13,7 +13,7 @@
 #include "cmd/trouped/config/config.h"
 
 /* Creates the temporary directory from the template in config->data, which becomes its path. */
-RT_NODISCARD rt_err td_ephemeral_create(struct td_config *config, struct rt_errinfo *info);
+rt_err td_ephemeral_create(struct td_config *config, struct rt_errinfo *info);
 void td_ephemeral_remove(const struct td_config *config);
 
 /* Prints the node's addresses, and serves requests until standard input ends or the node is told to

@@ -27,7 +27,7 @@ struct td_idle {
 
 /* Moves the clock forward by `ms`, which may be 0. Waits until the node is idle at the start, at
  * each due time on the way, and at the end. On a timeout, `info` names what is still busy. */
-RT_NODISCARD rt_err td_idle_advance(struct td_idle *idle, uint64_t ms, struct rt_errinfo *info);
+rt_err td_idle_advance(struct td_idle *idle, uint64_t ms, struct rt_errinfo *info);
 /* Returns the time that aggregates see, in Unix milliseconds. */
 uint64_t td_idle_time_ms(void);
 void td_idle_done(struct td_idle *idle);

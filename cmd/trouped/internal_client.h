@@ -25,7 +25,7 @@ struct td_client {
 };
 
 /* Returns RT_E_INVAL if a URL, the token or the CA is invalid. Does not wait for a connection. */
-RT_NODISCARD rt_err td_client_open(struct td_client *client, struct rt_errinfo *info);
+rt_err td_client_open(struct td_client *client, struct rt_errinfo *info);
 void td_client_close(struct td_client *client);
 
 /* Sends the call, whose `done` then runs exactly once. Another node gets only the kind, type, id,

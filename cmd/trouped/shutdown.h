@@ -10,7 +10,6 @@
 #ifndef CMD_TROUPED_SHUTDOWN_H
 #define CMD_TROUPED_SHUTDOWN_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Installs the handlers for SIGTERM and SIGINT. Until td_shutdown_end_startup is called, such a

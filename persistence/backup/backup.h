@@ -124,19 +124,18 @@ struct ps_backup {
 /* Opens the backup set that has the part with number `most`, or the newest set if there are fewer
  * parts. Reads the block tables (but not the records) of its parts up to that number, or up to
  * the end of the merged file that has it. Returns RT_E_NOTFOUND if there is no backup, and RT_E_VERSION if a later release wrote it. */
-RT_NODISCARD rt_err ps_backup_open(
+rt_err ps_backup_open(
 	const char *path, uint32_t most, struct ps_backup **out, struct rt_errinfo *info);
 /* Like ps_backup_open, but reads only the newest part of a directory. That part lists the backup
  * sets. Records cannot be read through this handle. */
-RT_NODISCARD rt_err ps_backup_open_newest(
-	const char *path, struct ps_backup **out, struct rt_errinfo *info);
+rt_err ps_backup_open_newest(const char *path, struct ps_backup **out, struct rt_errinfo *info);
 /* Like ps_backup_open_newest, but for the part with this number. */
-RT_NODISCARD rt_err ps_backup_open_part(
+rt_err ps_backup_open_part(
 	const char *path, uint32_t number, struct ps_backup **out, struct rt_errinfo *info);
 /* For a reader that follows a directory file by file: replaces the loaded parts by the file that has
  * part `number`, whose records can be read after ps_backup_unlock. `full` prefers a full copy.
  * Returns RT_E_AGAIN if the part is not written yet, and RT_E_NOTFOUND if its file is gone. */
-RT_NODISCARD rt_err ps_backup_load_one(
+rt_err ps_backup_load_one(
 	struct ps_backup *backup, uint32_t number, bool full, struct rt_errinfo *info);
 /* Closes the backup, abandoning an unfinished part. Does nothing if backup is NULL. */
 void ps_backup_close(struct ps_backup *backup);
@@ -152,21 +151,21 @@ bool ps_backup_has_files(const struct ps_backup *backup, uint32_t first, uint32_
 uint64_t ps_backup_hash(const struct ps_backup_part *part, struct rt_bytes record);
 
 /* Reads a master key file, which has one key on each line. `path` may be NULL. */
-RT_NODISCARD rt_err ps_backup_read_masters(
+rt_err ps_backup_read_masters(
 	const char *path, struct ps_backup_masters *out, struct rt_errinfo *info);
 /* Finds the key of the open backup set in the directory `keys` or among `masters`; either may be
  * NULL. Call it before reading records. Returns RT_E_INVAL if no key or a wrong one is given, and
  * RT_E_NOTFOUND if the directory lacks its file. */
-RT_NODISCARD rt_err ps_backup_unlock(struct ps_backup *backup, const char *keys,
+rt_err ps_backup_unlock(struct ps_backup *backup, const char *keys,
 	const struct ps_backup_masters *masters, struct rt_errinfo *info);
 /* Keeps the parts readable that a continuous backup may merge and remove meanwhile. Call it right
  * after ps_backup_open. It may read the tables again, which invalidates pointers to parts. */
-RT_NODISCARD rt_err ps_backup_pin(struct ps_backup *backup, struct rt_errinfo *info);
+rt_err ps_backup_pin(struct ps_backup *backup, struct rt_errinfo *info);
 
 /* Passes one log's records from offset `from` on to a visitor, in order. The records are
  * borrowed. */
-RT_NODISCARD rt_err ps_backup_read(struct ps_backup *backup, uint32_t log, uint64_t from,
-	ps_visit_fn *visit, void *arg, struct rt_errinfo *info);
+rt_err ps_backup_read(struct ps_backup *backup, uint32_t log, uint64_t from, ps_visit_fn *visit,
+	void *arg, struct rt_errinfo *info);
 /* A range for ps_backup_read_span, which is like ps_backup_read but ends with the part whose index
  * is `last`. If out_part is not NULL, it holds the index of the visited record's part. */
 struct ps_backup_span {
@@ -174,11 +173,10 @@ struct ps_backup_span {
 	uint64_t from;
 	uint32_t *out_part;
 };
-RT_NODISCARD rt_err ps_backup_read_span(struct ps_backup *backup, const struct ps_backup_span *span,
+rt_err ps_backup_read_span(struct ps_backup *backup, const struct ps_backup_span *span,
 	ps_visit_fn *visit, void *arg, struct rt_errinfo *info);
 /* Reads all records of the part with this index, and checks them against the part's block table. */
-RT_NODISCARD rt_err ps_backup_verify(
-	struct ps_backup *backup, uint32_t index, struct rt_errinfo *info);
+rt_err ps_backup_verify(struct ps_backup *backup, uint32_t index, struct rt_errinfo *info);
 
 /* ---- adding a part ---- */
 /* Returns true if `path` is a directory or a bucket, or if it is missing and its name has no extension. */
@@ -187,7 +185,7 @@ bool ps_backup_is_dir(const char *path);
  * says. With `newest_only`, a directory may lack all files but the newest, because a new part needs
  * only the header and table of the previous one. Returns RT_E_FENCED if another process holds the
  * lock. */
-RT_NODISCARD rt_err ps_backup_lock(
+rt_err ps_backup_lock(
 	const char *path, bool newest_only, struct ps_backup **out, struct rt_errinfo *info);
 /* Says whether a new part begins a backup set, and which sets expire. retention.h computes it. */
 struct ps_backup_plan {
@@ -203,37 +201,34 @@ struct ps_backup_plan {
 	struct ps_backup_generation adopts;
 };
 /* Starts a new part. The first part fixes the backup's cluster id and number of logs. */
-RT_NODISCARD rt_err ps_backup_begin(struct ps_backup *backup, const char *cluster,
-	uint32_t log_count, const struct ps_backup_plan *plan, struct rt_errinfo *info);
+rt_err ps_backup_begin(struct ps_backup *backup, const char *cluster, uint32_t log_count,
+	const struct ps_backup_plan *plan, struct rt_errinfo *info);
 /* Starts a full copy that substitutes for the last part of an unlocked backup. Finish it with that
  * part's time and ends. Only the writer of that part and of all later ones may adopt it. */
-RT_NODISCARD rt_err ps_backup_begin_full_copy(struct ps_backup *backup, struct rt_errinfo *info);
+rt_err ps_backup_begin_full_copy(struct ps_backup *backup, struct rt_errinfo *info);
 /* Appends the next records of a log. `records` is an encoded protobuf message whose repeated field
  * number 1 holds the records. */
-RT_NODISCARD rt_err ps_backup_add(
+rt_err ps_backup_add(
 	struct ps_backup *backup, uint32_t log, struct rt_bytes records, struct rt_errinfo *info);
 /* Completes and syncs the part. `asked` has, for each log, its last offset as sampled in the first
  * and second of three rounds (see struct ps_backup_end). After a full backup, backup->parts holds
  * only that new part. Returns RT_E_FENCED if another writer has taken the part's number. */
-RT_NODISCARD rt_err ps_backup_finish(struct ps_backup *backup, uint64_t time_ms,
+rt_err ps_backup_finish(struct ps_backup *backup, uint64_t time_ms,
 	const struct ps_backup_end *asked, struct rt_errinfo *info);
 /* Lists the files again. Returns RT_E_FENCED if another writer is ahead of this handle's last part:
  * a writer that was paused can reuse the number of a removed file, and must then neither remove
  * anything nor report success. With `whole`, returns RT_E_CORRUPT if the set lacks a file. */
-RT_NODISCARD rt_err ps_backup_confirm(
-	struct ps_backup *backup, bool whole, struct rt_errinfo *info);
+rt_err ps_backup_confirm(struct ps_backup *backup, bool whole, struct rt_errinfo *info);
 /* Abandons an unfinished part, and reads the newest one again. Keeps the lock. */
-RT_NODISCARD rt_err ps_backup_refresh(struct ps_backup *backup, struct rt_errinfo *info);
+rt_err ps_backup_refresh(struct ps_backup *backup, struct rt_errinfo *info);
 
 /* Makes every writer of a directory fail from now on, by taking the next part's name for a small
  * file, the seal. It needs no lock, and may be repeated. Returns RT_E_EXISTS if another standby has
  * sealed the backup. */
-RT_NODISCARD rt_err ps_backup_seal(
-	struct ps_backup *backup, uint64_t standby, struct rt_errinfo *info);
+rt_err ps_backup_seal(struct ps_backup *backup, uint64_t standby, struct rt_errinfo *info);
 /* Lists the files again, to update sealed_by. */
-RT_NODISCARD rt_err ps_backup_find_seal(struct ps_backup *backup, struct rt_errinfo *info);
+rt_err ps_backup_find_seal(struct ps_backup *backup, struct rt_errinfo *info);
 /* Returns RT_E_EXISTS, with advice for a writer, if the last listing has found a seal. */
-RT_NODISCARD rt_err ps_backup_check_unsealed(
-	const struct ps_backup *backup, struct rt_errinfo *info);
+rt_err ps_backup_check_unsealed(const struct ps_backup *backup, struct rt_errinfo *info);
 
 #endif

@@ -23,16 +23,16 @@ void ps_cipher_free(struct ps_cipher *cipher);
 
 /* Encrypts *size bytes in place, and adds PS_CIPHER_OVERHEAD to *size; `block` needs that capacity.
  * `place` is authenticated, but not stored. Returns RT_E_IO if OpenSSL fails. */
-RT_NODISCARD rt_err ps_cipher_encrypt(struct ps_cipher *cipher, struct rt_bytes place,
-	uint8_t *block, size_t *size, struct rt_errinfo *info);
+rt_err ps_cipher_encrypt(struct ps_cipher *cipher, struct rt_bytes place, uint8_t *block,
+	size_t *size, struct rt_errinfo *info);
 /* Reverses ps_cipher_encrypt. Returns false if the key, the place or any byte differs; the block's
  * content must then not be used. */
-RT_NODISCARD bool ps_cipher_decrypt(
+[[nodiscard]] bool ps_cipher_decrypt(
 	struct ps_cipher *cipher, struct rt_bytes place, uint8_t *block, size_t *size);
 
 /* Returns the first eight bytes of the SHA-256 of `bytes`, as a little-endian number. */
 uint64_t ps_cipher_digest(struct rt_bytes bytes);
 /* Fills `out` with cryptographically secure random bytes. Returns RT_E_IO if OpenSSL fails. */
-RT_NODISCARD rt_err ps_cipher_random(uint8_t *out, size_t size, struct rt_errinfo *info);
+rt_err ps_cipher_random(uint8_t *out, size_t size, struct rt_errinfo *info);
 
 #endif

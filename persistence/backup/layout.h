@@ -90,7 +90,7 @@ uint32_t ps_part_crc(struct rt_bytes bytes);
 void ps_part_head_encode(struct ps_part_head *head, uint8_t out[PS_PART_HEAD]);
 /* Decodes a header. Returns RT_E_NOTFOUND if the bytes are not a header at all, RT_E_CORRUPT if it
  * is damaged, and RT_E_VERSION if its format is unknown. */
-RT_NODISCARD rt_err ps_part_head_decode(
+rt_err ps_part_head_decode(
 	const uint8_t bytes[PS_PART_HEAD], struct ps_part_head *out, struct rt_errinfo *info);
 /* Returns the size of the part's block table without padding. */
 uint64_t ps_part_table_size(const struct ps_part_head *head);
@@ -107,16 +107,15 @@ struct rt_bytes ps_part_block_place(const struct ps_backup_part *part,
 	const struct ps_backup_block *block, uint8_t out[PS_PART_PLACE_BYTES]);
 
 /* ---- open.c ---- */
-RT_NODISCARD rt_err ps_backup_new(
+rt_err ps_backup_new(
 	const char *path, bool is_dir, struct ps_backup **out, struct rt_errinfo *info);
 /* Reads the block tables of one backup set's parts, up to number `most`, as ps_backup_open
  * describes. Reads only the last of them if backup->newest_only is set. Succeeds with no parts if
  * the backup is empty. */
-RT_NODISCARD rt_err ps_backup_load(
-	struct ps_backup *backup, uint32_t most, struct rt_errinfo *info);
+rt_err ps_backup_load(struct ps_backup *backup, uint32_t most, struct rt_errinfo *info);
 /* Replaces the loaded parts by part `before` and those that follow it up to `last`. The records of
  * `before` cannot be read. Uses the last listing. */
-RT_NODISCARD rt_err ps_backup_load_range(
+rt_err ps_backup_load_range(
 	struct ps_backup *backup, uint32_t before, uint32_t last, struct rt_errinfo *info);
 /* Returns an empty part for this file, whose logs end where those of the last part do. */
 struct ps_backup_part ps_backup_new_part(
@@ -126,19 +125,19 @@ void ps_backup_drop_parts(struct ps_backup *backup);
 /* ---- keys.c ---- */
 /* Creates a key in the directory `keys` for the backup set that begins with `part`, and sets
  * part->key. The key is durable on return. A key left by an interrupted backup is reused. */
-RT_NODISCARD rt_err ps_keys_create(const char *keys, struct ps_backup_part *part,
-	struct ps_cipher **out, struct rt_errinfo *info);
+rt_err ps_keys_create(const char *keys, struct ps_backup_part *part, struct ps_cipher **out,
+	struct rt_errinfo *info);
 /* Creates a key for this part alone, and stores it in the part, encrypted with the first master key. */
-RT_NODISCARD rt_err ps_keys_wrap(const struct ps_backup *backup, struct ps_backup_part *part,
+rt_err ps_keys_wrap(const struct ps_backup *backup, struct ps_backup_part *part,
 	struct ps_cipher **out, struct rt_errinfo *info);
 /* Returns a cipher with the key that the part stores, or NULL if that key was altered. */
 struct ps_cipher *ps_keys_unwrap(const struct ps_backup *backup, const struct ps_backup_part *part);
 /* ---- seal.c ---- */
 /* Sets backup->sealed_by from the listing, and removes the seal from the listing. */
-RT_NODISCARD rt_err ps_seal_find(struct ps_backup *backup, struct rt_errinfo *info);
+rt_err ps_seal_find(struct ps_backup *backup, struct rt_errinfo *info);
 /* ---- write.c ---- */
 /* Starts a merged file that substitutes for all loaded parts but the first. */
-RT_NODISCARD rt_err ps_backup_begin_merged(struct ps_backup *backup, struct rt_errinfo *info);
+rt_err ps_backup_begin_merged(struct ps_backup *backup, struct rt_errinfo *info);
 void ps_backup_give_up(struct ps_backup *backup);
 
 #endif

@@ -23,7 +23,6 @@
 /* Merges the complete windows before the part that `backup` was opened and unlocked for, which the
  * caller has written and confirmed. The handle can only be closed afterwards. Returns RT_E_CLOSED
  * soon after *stop is set. */
-RT_NODISCARD rt_err ps_backup_merge(
-	struct ps_backup *backup, const atomic_bool *stop, struct rt_errinfo *info);
+rt_err ps_backup_merge(struct ps_backup *backup, const atomic_bool *stop, struct rt_errinfo *info);
 
 #endif

@@ -47,8 +47,7 @@ struct ps_retention_removed {
 
 /* Removes the keys and the files of the backup sets before plan->oldest_kept from a directory. The
  * caller has finished and confirmed the planned part. With `dry_run` it only counts them. */
-RT_NODISCARD rt_err ps_retention_remove(const struct ps_backup *backup,
-	const struct ps_backup_plan *plan, bool dry_run, struct ps_retention_removed *out,
-	struct rt_errinfo *info);
+rt_err ps_retention_remove(const struct ps_backup *backup, const struct ps_backup_plan *plan,
+	bool dry_run, struct ps_retention_removed *out, struct rt_errinfo *info);
 
 #endif

@@ -10,18 +10,17 @@
 #include "persistence/backup/layout.h"
 #include "persistence/bucket/bucket.h"
 
-RT_NODISCARD rt_err ps_storage_open(
-	const char *path, struct ps_storage **out, struct rt_errinfo *info);
+rt_err ps_storage_open(const char *path, struct ps_storage **out, struct rt_errinfo *info);
 void ps_storage_close(struct ps_storage *storage);
 /* Visits the entries of a local directory. */
-RT_NODISCARD rt_err ps_storage_scan(
+rt_err ps_storage_scan(
 	const char *dir, ps_bucket_visit_fn *visit, void *arg, struct rt_errinfo *info);
 /* Fills backup->files->listing. */
-RT_NODISCARD rt_err ps_storage_list(struct ps_backup *backup, struct rt_errinfo *info);
+rt_err ps_storage_list(struct ps_backup *backup, struct rt_errinfo *info);
 /* Succeeds if the file is missing. Call ps_storage_sync after the last removal. */
-RT_NODISCARD rt_err ps_storage_remove(
+rt_err ps_storage_remove(
 	const struct ps_backup *backup, const struct ps_listed *file, struct rt_errinfo *info);
-RT_NODISCARD rt_err ps_storage_sync(const struct ps_backup *backup, struct rt_errinfo *info);
+rt_err ps_storage_sync(const struct ps_backup *backup, struct rt_errinfo *info);
 
 /* ---- reading; each function returns RT_E_AGAIN if the part's file is gone ---- */
 /* How a bucket is read. */
@@ -30,10 +29,10 @@ enum ps_storage_use {
 	PS_READ_ONCE,    /* read ahead */
 	PS_READ_AND_KEEP /* read ahead, and keep the bytes in a temporary file */
 };
-RT_NODISCARD rt_err ps_storage_read(struct ps_storage *storage, struct ps_backup_part *part,
+rt_err ps_storage_read(struct ps_storage *storage, struct ps_backup_part *part,
 	enum ps_storage_use use, uint64_t at, struct iovec to, struct rt_errinfo *info);
 /* Keeps a part readable even if its file is removed. */
-RT_NODISCARD rt_err ps_storage_pin(
+rt_err ps_storage_pin(
 	struct ps_storage *storage, struct ps_backup_part *part, struct rt_errinfo *info);
 void ps_storage_release(struct ps_backup_part *part);
 /* Drops what has been read. Call it once all loaded parts are released. */
@@ -41,18 +40,15 @@ void ps_storage_forget(struct ps_storage *storage);
 
 /* ---- writing backup->files->next ---- */
 /* Locks a local backup, or checks that the bucket refuses a second writer of a name. */
-RT_NODISCARD rt_err ps_storage_lock(struct ps_backup *backup, struct rt_errinfo *info);
-RT_NODISCARD rt_err ps_storage_create(
-	struct ps_backup *backup, struct rt_bytes head, struct rt_errinfo *info);
-RT_NODISCARD rt_err ps_storage_append(
-	struct ps_backup *backup, struct rt_bytes bytes, struct rt_errinfo *info);
+rt_err ps_storage_lock(struct ps_backup *backup, struct rt_errinfo *info);
+rt_err ps_storage_create(struct ps_backup *backup, struct rt_bytes head, struct rt_errinfo *info);
+rt_err ps_storage_append(struct ps_backup *backup, struct rt_bytes bytes, struct rt_errinfo *info);
 /* Replaces the header, and makes the part visible and durable. */
-RT_NODISCARD rt_err ps_storage_publish(
-	struct ps_backup *backup, struct rt_bytes head, struct rt_errinfo *info);
+rt_err ps_storage_publish(struct ps_backup *backup, struct rt_bytes head, struct rt_errinfo *info);
 /* Ends the writing, and removes the part unless it is published. */
 void ps_storage_abandon(struct ps_backup *backup);
 /* Writes a small file into a directory at once. Returns RT_E_EXISTS if its name is taken. */
-RT_NODISCARD rt_err ps_storage_put_new(const struct ps_backup *backup, const struct ps_listed *file,
+rt_err ps_storage_put_new(const struct ps_backup *backup, const struct ps_listed *file,
 	struct rt_bytes content, struct rt_errinfo *info);
 
 #endif

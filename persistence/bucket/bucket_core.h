@@ -40,13 +40,13 @@ struct ps_profile {
 };
 
 /* Reads the profile that AWS_PROFILE names. Call ps_profile_done after a failure too. */
-RT_NODISCARD rt_err ps_profile_read(struct ps_profile *out, struct rt_errinfo *info);
+rt_err ps_profile_read(struct ps_profile *out, struct rt_errinfo *info);
 void ps_profile_done(struct ps_profile *profile);
 /* Returns the first of two environment variables that is not blank, or else a copy of `fallback`.
  * `second` and `fallback` may be NULL. */
 char *ps_profile_setting(const char *first, const char *second, const char *fallback);
 /* Reads a small text file as trimmed UTF-8. Returns RT_E_NOTFOUND if it does not exist. */
-RT_NODISCARD rt_err ps_profile_read_text(const char *path, char **out, struct rt_errinfo *info);
+rt_err ps_profile_read_text(const char *path, char **out, struct rt_errinfo *info);
 
 /* ---- credentials.c ---- */
 struct ps_credentials {
@@ -55,7 +55,7 @@ struct ps_credentials {
 };
 
 /* Copies the process's credentials, and renews them first if they are old or `renew` is set. */
-RT_NODISCARD rt_err ps_credentials_get(
+rt_err ps_credentials_get(
 	struct ps_bucket *bucket, bool renew, struct ps_credentials *out, struct rt_errinfo *info);
 void ps_credentials_done(struct ps_credentials *credentials);
 
@@ -75,9 +75,8 @@ struct ps_request {
 /* Sends a request to `url`, signed unless `credentials` is NULL. The response is in `bucket`.
  * Returns RT_E_NOTFOUND for a missing object, RT_E_EXISTS for a failed precondition, RT_E_CORRUPT
  * for a range outside the object, and RT_E_AGAIN for credentials that may have been replaced. */
-RT_NODISCARD rt_err ps_request_send(struct ps_bucket *bucket, const char *url,
-	const struct ps_request *request, const struct ps_credentials *credentials,
-	struct rt_errinfo *info);
+rt_err ps_request_send(struct ps_bucket *bucket, const char *url, const struct ps_request *request,
+	const struct ps_credentials *credentials, struct rt_errinfo *info);
 /* Returns a header of the last response, or NULL. It is valid until the next call. */
 const char *ps_request_header(const struct ps_bucket *bucket, const char *name);
 /* Percent-encodes all but the unreserved characters of RFC 3986 and those in `kept`. */
@@ -90,7 +89,7 @@ struct curl_slist *ps_signature_headers(const char *url, const char *region,
 
 /* ---- bucket.c ---- */
 /* Sends a request to the bucket with the current credentials. */
-RT_NODISCARD rt_err ps_bucket_call(
+rt_err ps_bucket_call(
 	struct ps_bucket *bucket, const struct ps_request *request, struct rt_errinfo *info);
 
 /* ---- xml.c ---- */

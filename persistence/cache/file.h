@@ -46,6 +46,6 @@ bool ps_cache_read(struct ps_cache_file *file, uint64_t at, void *to, size_t siz
 bool ps_cache_write(struct ps_cache_file *file, uint64_t at, struct rt_bytes bytes);
 
 /* Durably deletes the shard's cache files, because they may hold data that is being removed. */
-RT_NODISCARD rt_err ps_cache_drop(struct ps_store *store, uint32_t shard, struct rt_errinfo *info);
+rt_err ps_cache_drop(struct ps_store *store, uint32_t shard, struct rt_errinfo *info);
 
 #endif

@@ -10,7 +10,6 @@
 #ifndef PERSISTENCE_CACHE_STATE_INDEX_H
 #define PERSISTENCE_CACHE_STATE_INDEX_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

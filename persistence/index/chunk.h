@@ -58,15 +58,15 @@ struct ps_chunk *ps_chunk_new(struct ps_store *store);
 void ps_chunk_free(struct ps_chunk *chunk);
 /* Adds a record. Between wipes, a shard's offsets must ascend. Returns RT_E_NOMEM if out of
  * memory. */
-RT_NODISCARD rt_err ps_chunk_add(struct ps_chunk *chunk, const struct ps_staged *staged);
+rt_err ps_chunk_add(struct ps_chunk *chunk, const struct ps_staged *staged);
 /* Empties the chunk without writing it. */
 void ps_chunk_clear(struct ps_chunk *chunk);
 /* Writes the rows, advances the watermarks and empties the chunk. Records of a log that has been
  * wiped since are skipped. An error fails the store, except RT_E_NOSPACE while ps_db_writable still
  * returns RT_OK: the chunk is then unchanged, and can be written later. */
-RT_NODISCARD rt_err ps_chunk_write(struct ps_chunk *chunk, struct rt_errinfo *info);
+rt_err ps_chunk_write(struct ps_chunk *chunk, struct rt_errinfo *info);
 /* Flushes the rows of all chunks so far, and then the watermarks, so that they survive a crash.
  * With `wait` it also waits for the last flush. */
-RT_NODISCARD rt_err ps_chunk_save(struct ps_store *store, bool wait, struct rt_errinfo *info);
+rt_err ps_chunk_save(struct ps_store *store, bool wait, struct rt_errinfo *info);
 
 #endif

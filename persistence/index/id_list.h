@@ -30,7 +30,6 @@ struct ps_id_scan {
 /* Visits the command ids in the range of offsets that `scan` selects, and advances scan->after past
  * them. Stops at the first offset that no stored list of ids covers; a damaged list counts as
  * missing. If the visitor stops the scan, scan->after becomes scan->upto. */
-RT_NODISCARD rt_err ps_id_list_scan(
-	struct ps_store *store, struct ps_id_scan *scan, struct rt_errinfo *info);
+rt_err ps_id_list_scan(struct ps_store *store, struct ps_id_scan *scan, struct rt_errinfo *info);
 
 #endif

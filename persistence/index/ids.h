@@ -16,7 +16,7 @@ struct ps_ids;
 
 struct ps_ids *ps_ids_open(struct ps_store *store, uint32_t shard);
 /* Closes the iterator. Returns an error if the iteration ended early because of damaged data. */
-RT_NODISCARD rt_err ps_ids_close(struct ps_ids *ids, struct rt_errinfo *info);
+rt_err ps_ids_close(struct ps_ids *ids, struct rt_errinfo *info);
 
 /* Returns the first id that is not less than `from`, or an empty slice if there is none. `from` has
  * at most PS_PID_MAX bytes. */

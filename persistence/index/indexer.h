@@ -29,7 +29,7 @@
 struct ps_indexer;
 struct ps_stage; /* one shard thread's queue to the indexer */
 
-RT_NODISCARD rt_err ps_indexer_start(
+rt_err ps_indexer_start(
 	struct ps_store *store, uint32_t threads, struct ps_indexer **out, struct rt_errinfo *info);
 /* Indexes all staged records, advances the index watermark, and stops the thread. Does nothing if
  * indexer is NULL. */

@@ -7,8 +7,8 @@
 
 #include "persistence/store.h"
 
-RT_NODISCARD rt_err ps_reindex(struct ps_store *store, struct rt_errinfo *info);
+rt_err ps_reindex(struct ps_store *store, struct rt_errinfo *info);
 /* Also logs that rows were lost, and saves the new ones if they are many. */
-RT_NODISCARD rt_err ps_reindex_at_open(struct ps_store *store, struct rt_errinfo *info);
+rt_err ps_reindex_at_open(struct ps_store *store, struct rt_errinfo *info);
 
 #endif

@@ -26,10 +26,10 @@ struct ps_slice {
 };
 
 /* Writes and ends the tables of command ids and of tags, which the caller then ingests. */
-RT_NODISCARD rt_err ps_slice_write_tables(struct ps_slice *slice, struct ps_table *ids,
-	struct ps_table *tags, struct rt_errinfo *info);
+rt_err ps_slice_write_tables(struct ps_slice *slice, struct ps_table *ids, struct ps_table *tags,
+	struct rt_errinfo *info);
 /* Writes the rows of timers and of the entity index. An error fails the store. */
-RT_NODISCARD rt_err ps_slice_write_rows(struct ps_slice *slice, struct rt_errinfo *info);
+rt_err ps_slice_write_rows(struct ps_slice *slice, struct rt_errinfo *info);
 void ps_slice_done(struct ps_slice *slice);
 
 #endif

@@ -20,7 +20,7 @@ void ps_snapshots_add(struct ps_store *store, rocksdb_writebatch_t *batch,
 	const struct ps_id *entity, const struct ps_snapshot *snapshot);
 /* Writes the batch, and empties it. The snapshots then survive the end of the process, unless disk
  * space is low. An error fails the store. */
-RT_NODISCARD rt_err ps_snapshots_write(
+rt_err ps_snapshots_write(
 	struct ps_store *store, rocksdb_writebatch_t *batch, struct rt_errinfo *info);
 
 #endif

@@ -39,13 +39,11 @@ struct ps_timer_walk {
 };
 
 /* Visits the timers of one queue in due order, starting at `from`. */
-RT_NODISCARD rt_err ps_timers_due(
-	const struct ps_timer_walk *walk, struct rt_bytes queue, struct ps_due from);
+rt_err ps_timers_due(const struct ps_timer_walk *walk, struct rt_bytes queue, struct ps_due from);
 /* Visits the earliest timer of each queue, in the order of the queues' names. */
-RT_NODISCARD rt_err ps_timers_fronts(const struct ps_timer_walk *walk);
+rt_err ps_timers_fronts(const struct ps_timer_walk *walk);
 /* Visits the timers of one persistence id in the order of their names, starting at the name
  * `from`. */
-RT_NODISCARD rt_err ps_timers_named(
-	const struct ps_timer_walk *walk, struct rt_bytes pid, struct rt_bytes from);
+rt_err ps_timers_named(const struct ps_timer_walk *walk, struct rt_bytes pid, struct rt_bytes from);
 
 #endif

@@ -14,11 +14,11 @@
 #include "persistence/index/chunk.h"
 
 /* Writes the timer rows of those records that have timers. An error fails the store. */
-RT_NODISCARD rt_err ps_timers_write(struct ps_store *store, const struct ps_staged *const *records,
-	size_t count, struct rt_errinfo *info);
+rt_err ps_timers_write(struct ps_store *store, const struct ps_staged *const *records, size_t count,
+	struct rt_errinfo *info);
 /* Upgrades a store of an earlier format: builds and flushes the timer rows of all records up to the
  * index watermarks. Such a store may have records with timers, replicated from a leader of a newer
  * version. */
-RT_NODISCARD rt_err ps_timers_find(struct ps_store *store, struct rt_errinfo *info);
+rt_err ps_timers_find(struct ps_store *store, struct rt_errinfo *info);
 
 #endif

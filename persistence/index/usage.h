@@ -43,7 +43,7 @@ void ps_usage_begin(struct ps_usage *usage);
 /* Continues the pass that ps_usage_begin started: reads and counts records until their sizes add up
  * to `bytes`, or all logs are counted. Returns RT_E_CORRUPT or RT_E_IO if a record cannot be read;
  * the next call then fails at the same record. */
-RT_NODISCARD rt_err ps_usage_count(struct ps_usage *usage, size_t bytes, struct rt_errinfo *info);
+rt_err ps_usage_count(struct ps_usage *usage, size_t bytes, struct rt_errinfo *info);
 
 struct ps_usage_sum {
 	struct ps_type_usages types;

@@ -73,7 +73,7 @@ struct ps_start {
 };
 
 /* Durably creates an empty journal, removing the remains of any earlier one. */
-RT_NODISCARD rt_err ps_journal_create(const struct ps_journal_dir *home, struct rt_errinfo *info);
+rt_err ps_journal_create(const struct ps_journal_dir *home, struct rt_errinfo *info);
 
 struct ps_journal_options {
 	struct ps_journal_dir home; /* borrowed until close */
@@ -88,7 +88,7 @@ struct ps_journal_options {
 /* Opens and replays the whole journal. An incomplete last group that was never synced is truncated
  * and logged, and everything else is synced. RT_E_CORRUPT names the file and the byte.
  * RT_E_NOTFOUND means that the first segment is missing. */
-RT_NODISCARD rt_err ps_journal_open(
+rt_err ps_journal_open(
 	const struct ps_journal_options *options, struct ps_journal **out, struct rt_errinfo *info);
 void ps_journal_close(struct ps_journal *journal); /* NULL is a no-op */
 
@@ -106,8 +106,8 @@ void ps_journal_add_run(struct ps_journal *journal, const struct ps_run *run);
 uint64_t ps_journal_add_record(struct ps_journal *journal, const struct ps_log_row *row);
 void ps_journal_add_meta(struct ps_journal *journal, const struct ps_meta_row *row);
 /* Ends the group, which is readable from now on, and durable after ps_journal_sync. */
-RT_NODISCARD rt_err ps_journal_end(struct ps_journal *journal);
-RT_NODISCARD rt_err ps_journal_sync(struct ps_journal *journal, struct rt_errinfo *info);
+rt_err ps_journal_end(struct ps_journal *journal);
+rt_err ps_journal_sync(struct ps_journal *journal, struct rt_errinfo *info);
 
 /* ---- reading ---- */
 struct ps_fetch {
@@ -124,7 +124,7 @@ void ps_journal_hold(struct ps_journal *journal);
 void ps_journal_release(struct ps_journal *journal);
 /* Reads the records at fetch->places. Returns RT_E_NOMEM, or RT_E_CORRUPT with the file and the
  * byte in `info`. */
-RT_NODISCARD rt_err ps_journal_fetch(
+rt_err ps_journal_fetch(
 	struct ps_journal *journal, struct ps_fetch *fetch, struct rt_errinfo *info);
 
 /* ---- segments ---- */
@@ -134,14 +134,13 @@ const struct ps_segment *ps_journal_segment(const struct ps_journal *journal, ui
 const struct ps_segment *ps_journal_recent(const struct ps_journal *journal, uint64_t bytes);
 /* Creates a spare segment, a file for later appends, if one is needed. The segment has `size`
  * bytes, or fewer while the journal is still small. After RT_E_NOSPACE nothing has changed. */
-RT_NODISCARD rt_err ps_journal_provide(
-	struct ps_journal *journal, uint64_t size, struct rt_errinfo *info);
+rt_err ps_journal_provide(struct ps_journal *journal, uint64_t size, struct rt_errinfo *info);
 /* Drops the segments numbered below `before`. Those of about `size` bytes are recycled as spares,
  * until the spares total `keep` bytes. The others are deleted. */
-RT_NODISCARD rt_err ps_journal_drop(struct ps_journal *journal, uint64_t before, uint64_t size,
-	uint64_t keep, struct rt_errinfo *info);
+rt_err ps_journal_drop(struct ps_journal *journal, uint64_t before, uint64_t size, uint64_t keep,
+	struct rt_errinfo *info);
 /* Deletes the spare segments. */
-RT_NODISCARD rt_err ps_journal_drop_spares(struct ps_journal *journal, struct rt_errinfo *info);
+rt_err ps_journal_drop_spares(struct ps_journal *journal, struct rt_errinfo *info);
 
 /* For journal_open.c: create a journal without segments, append a segment (which the journal then
  * owns), and make the next segment the current one. */

@@ -14,6 +14,6 @@
 
 /* Replays the journal. Returns RT_E_CORRUPT, naming the file, if it is damaged or inconsistent with
  * RocksDB. */
-RT_NODISCARD rt_err ps_replay(struct ps_store *store, struct rt_errinfo *info);
+rt_err ps_replay(struct ps_store *store, struct rt_errinfo *info);
 
 #endif

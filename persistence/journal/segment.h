@@ -43,23 +43,23 @@ struct ps_segment {
 /* Returns the malloc'd path of the segment with this number. */
 char *ps_segment_path(const struct ps_journal_dir *home, uint64_t number);
 /* Creates a segment file of `size` bytes, atomically and durably. */
-RT_NODISCARD rt_err ps_segment_make(const struct ps_journal_dir *home, uint64_t number,
-	uint64_t size, struct ps_segment **out, struct rt_errinfo *info);
+rt_err ps_segment_make(const struct ps_journal_dir *home, uint64_t number, uint64_t size,
+	struct ps_segment **out, struct rt_errinfo *info);
 /* Turns a segment that is no longer needed into an empty segment with a new number. */
-RT_NODISCARD rt_err ps_segment_recycle(struct ps_segment *segment,
-	const struct ps_journal_dir *home, uint64_t number, struct rt_errinfo *info);
+rt_err ps_segment_recycle(struct ps_segment *segment, const struct ps_journal_dir *home,
+	uint64_t number, struct rt_errinfo *info);
 /* Opens a segment. Returns RT_E_NOTFOUND if it is missing, and RT_E_CORRUPT if its header is
  * damaged or belongs to another file. */
-RT_NODISCARD rt_err ps_segment_open(const struct ps_journal_dir *home, uint64_t number,
-	struct ps_segment **out, struct rt_errinfo *info);
+rt_err ps_segment_open(const struct ps_journal_dir *home, uint64_t number, struct ps_segment **out,
+	struct rt_errinfo *info);
 void ps_segment_close(struct ps_segment *segment);
 
 /* Reads exactly `size` bytes. Returns RT_E_CORRUPT if the file is too short. */
-RT_NODISCARD rt_err ps_segment_read(const struct ps_segment *segment, uint64_t at, uint8_t *to,
-	size_t size, struct rt_errinfo *info);
-RT_NODISCARD rt_err ps_segment_write(const struct ps_segment *segment, uint64_t at,
-	struct rt_bytes bytes, struct rt_errinfo *info);
-RT_NODISCARD rt_err ps_segment_sync(const struct ps_segment *segment, struct rt_errinfo *info);
+rt_err ps_segment_read(const struct ps_segment *segment, uint64_t at, uint8_t *to, size_t size,
+	struct rt_errinfo *info);
+rt_err ps_segment_write(const struct ps_segment *segment, uint64_t at, struct rt_bytes bytes,
+	struct rt_errinfo *info);
+rt_err ps_segment_sync(const struct ps_segment *segment, struct rt_errinfo *info);
 /* Evicts the segment's pages from position `at` on from the page cache. Large reads and writes
  * leave pages of up to 2 MiB there, and each sync of a small group would have to scan a whole such
  * page. */

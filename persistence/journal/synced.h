@@ -29,11 +29,10 @@ struct ps_synced {
 
 /* Opens the file or, with `create`, makes a new synced one with the number 0. Call ps_synced_close
  * even after an error. */
-RT_NODISCARD rt_err ps_synced_open(struct ps_synced *synced, const struct ps_journal_dir *home,
-	bool create, struct rt_errinfo *info);
+rt_err ps_synced_open(struct ps_synced *synced, const struct ps_journal_dir *home, bool create,
+	struct rt_errinfo *info);
 void ps_synced_close(struct ps_synced *synced);
-RT_NODISCARD rt_err ps_synced_set(
-	struct ps_synced *synced, uint64_t number, struct rt_errinfo *info);
-RT_NODISCARD rt_err ps_synced_sync(const struct ps_synced *synced, struct rt_errinfo *info);
+rt_err ps_synced_set(struct ps_synced *synced, uint64_t number, struct rt_errinfo *info);
+rt_err ps_synced_sync(const struct ps_synced *synced, struct rt_errinfo *info);
 
 #endif

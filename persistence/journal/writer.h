@@ -62,8 +62,8 @@ struct ps_round {
 	bool wipes; /* true if an entry wipes a log */
 };
 
-RT_NODISCARD rt_err ps_writer_start(struct ps_store *store, struct rt_system *system,
-	struct ps_writer **out, struct rt_errinfo *info);
+rt_err ps_writer_start(struct ps_store *store, struct rt_system *system, struct ps_writer **out,
+	struct rt_errinfo *info);
 /* Writes all submitted rounds, and stops the thread. Their completions are posted before it
  * returns, and rounds may still be released afterwards. Does nothing if writer is NULL. */
 void ps_writer_stop(struct ps_writer *writer);
@@ -78,19 +78,18 @@ uint8_t *ps_round_add(struct ps_round *round, uint32_t shard, size_t size, uint3
  * or to the end of the log if that is shorter. Only uncommitted records may be cut: cutting a
  * staged record fails the writer permanently with RT_E_INVAL. Returns RT_E_NOMEM if out of
  * memory. */
-RT_NODISCARD rt_err ps_round_cut(struct ps_round *round, uint32_t shard, uint64_t offset);
+rt_err ps_round_cut(struct ps_round *round, uint32_t shard, uint64_t offset);
 /* Adds an entry that deletes all of the shard's records, with their index, command ids, tags and
  * snapshots. The log then restarts at offset `first`, and the same round may append records there.
  * Until the round's callback `done` runs, nothing may read through the shard's index, and records
  * of the shard that were queued for the indexer are dropped. Returns RT_E_NOMEM if out of
  * memory. */
-RT_NODISCARD rt_err ps_round_wipe(struct ps_round *round, uint32_t shard, uint64_t first);
+rt_err ps_round_wipe(struct ps_round *round, uint32_t shard, uint64_t first);
 /* Cancels a record before submit, so that it is not written. Its entry stays in the lists, with the
  * kind PS_ROW_DROPPED. */
 void ps_round_drop(struct ps_round *round, uint32_t entry);
 /* Adds a copy of a meta row, such as Raft's term and vote, to be written in the same batch. */
-RT_NODISCARD rt_err ps_round_add_meta(
-	struct ps_round *round, struct rt_bytes key, struct rt_bytes value);
+rt_err ps_round_add_meta(struct ps_round *round, struct rt_bytes key, struct rt_bytes value);
 void ps_writer_submit(struct ps_writer *writer, struct ps_round *round);
 void ps_round_release(struct ps_round *round);
 

@@ -28,17 +28,16 @@
 /* Preallocates journal segments, and runs a checkpoint if one is due or forced. A forced checkpoint
  * writes table files even for shards with few records. `stop` may be NULL, and ends the checkpoint
  * early when it becomes true. After RT_E_NOSPACE, retry later. */
-RT_NODISCARD rt_err ps_checkpoint_step(
+rt_err ps_checkpoint_step(
 	struct ps_store *store, bool force, const _Atomic bool *stop, struct rt_errinfo *info);
 /* Returns true if a committed sweep (removal of records) of the shard waits for a checkpoint: it
  * cannot be applied while its own last record is only in the journal. */
 bool ps_checkpoint_is_wanted(struct ps_store *store, uint32_t shard);
 /* Makes all meta rows written so far, and all deletions of rows, durable in RocksDB. */
-RT_NODISCARD rt_err ps_checkpoint_save(struct ps_store *store, struct rt_errinfo *info);
+rt_err ps_checkpoint_save(struct ps_store *store, struct rt_errinfo *info);
 /* Reads from RocksDB the first segment and group of the journal that recovery still needs, as they
  * were last saved. Used during open. */
-RT_NODISCARD rt_err ps_checkpoint_load(
-	struct ps_store *store, struct ps_start *out, struct rt_errinfo *info);
+rt_err ps_checkpoint_load(struct ps_store *store, struct ps_start *out, struct rt_errinfo *info);
 
 /* ---- the checkpointer thread ---- */
 struct ps_checkpointer;

@@ -12,12 +12,11 @@
 #include "persistence/db.h"
 
 /* Deletes the rows from `from` up to, but not including, `end`. */
-RT_NODISCARD rt_err ps_rows_erase(struct ps_store *store, uint32_t shard, uint64_t from,
-	uint64_t end, struct rt_errinfo *info);
+rt_err ps_rows_erase(struct ps_store *store, uint32_t shard, uint64_t from, uint64_t end,
+	struct rt_errinfo *info);
 /* Deletes all log rows of the shard, and all rows that are derived from them. */
-RT_NODISCARD rt_err ps_rows_erase_all(
-	struct ps_store *store, uint32_t shard, struct rt_errinfo *info);
+rt_err ps_rows_erase_all(struct ps_store *store, uint32_t shard, struct rt_errinfo *info);
 /* Sets the shard's offsets from RocksDB alone, ignoring the journal. Used during open. */
-RT_NODISCARD rt_err ps_rows_load(struct ps_store *store, uint32_t shard, struct rt_errinfo *info);
+rt_err ps_rows_load(struct ps_store *store, uint32_t shard, struct rt_errinfo *info);
 
 #endif

@@ -39,7 +39,7 @@ void ps_merge_run(struct ps_store *store, const struct ps_log_file *run, const _
 uint64_t ps_merge_measure(struct ps_store *store, const struct ps_log_file *records);
 /* Checks that the files with these records can be rewritten: all blocks are readable, and the disk
  * has space. Otherwise the compaction would fail the store, again after each restart. */
-RT_NODISCARD rt_err ps_merge_check(
+rt_err ps_merge_check(
 	struct ps_store *store, const struct ps_log_file *records, struct rt_errinfo *info);
 /* A sweep overwrites these records by ingesting a new table file into RocksDB. This function
  * compacts that file into the last level, which drops the overwritten rows. */

@@ -8,7 +8,6 @@
 #ifndef PERSISTENCE_READ_POOL_H
 #define PERSISTENCE_READ_POOL_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <sys/queue.h>
 #include <uv.h>

@@ -11,7 +11,6 @@
 #ifndef PERSISTENCE_READ_READ_SHARE_H
 #define PERSISTENCE_READ_READ_SHARE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define PS_READ_SHARE          4

@@ -33,7 +33,7 @@ struct ps_job {
 	bool low_priority; /* true for a long read that no command is waiting for */
 };
 
-RT_NODISCARD rt_err ps_reader_start(
+rt_err ps_reader_start(
 	struct ps_store *store, uint32_t threads, struct ps_reader **out, struct rt_errinfo *info);
 /* Finishes the queued jobs and stops the threads. Does nothing if reader is NULL. */
 void ps_reader_stop(struct ps_reader *reader);
@@ -45,8 +45,7 @@ uint64_t ps_reader_blocked_ms(struct ps_reader *reader, uint64_t elapsed_ms);
  * running. Returns the milliseconds of the faster of the last two probes. Any thread may call
  * it. */
 uint64_t ps_reader_probe(struct ps_reader *reader);
-RT_NODISCARD rt_err ps_reader_submit(
-	struct ps_reader *reader, struct rt_thread *thread, struct ps_job *job);
+rt_err ps_reader_submit(struct ps_reader *reader, struct rt_thread *thread, struct ps_job *job);
 
 /* A job that loads an entity: its newest snapshot with seq <= upto_seq if want_snapshot is set, and
  * the records after that, in pages of about max_bytes. While `more` is set, run it again with
@@ -116,8 +115,8 @@ struct ps_walk {
 	/* Output: the offset to continue at; upto + 1 if all records were visited. */
 	uint64_t next;
 };
-RT_NODISCARD rt_err ps_walk_run(struct ps_walk *walk, struct ps_store *store, ps_visit_fn *visit,
-	void *arg, struct rt_errinfo *info);
+rt_err ps_walk_run(struct ps_walk *walk, struct ps_store *store, ps_visit_fn *visit, void *arg,
+	struct rt_errinfo *info);
 
 /* A job that reads a shard's records from..upto, and copies all but Raft's own entries. */
 struct ps_scan {

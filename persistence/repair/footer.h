@@ -27,7 +27,7 @@ bool ps_block_find(struct rt_bytes block, const char *prefix, struct rt_bytes *v
 
 /* Checks the footers of an open database's table files. Returns RT_E_CORRUPT, naming the first file
  * whose footer this store cannot have written. */
-RT_NODISCARD rt_err ps_footers_check(rocksdb_t *db, const char *dir, struct rt_errinfo *info);
+rt_err ps_footers_check(rocksdb_t *db, const char *dir, struct rt_errinfo *info);
 /* Returns false if the file's footer is damaged. Returns true if it is valid or unreadable. */
 bool ps_footer_of_file_is_good(const char *path);
 /* Call this after an open has failed with RT_E_CORRUPT. If a table's footer is the cause, that

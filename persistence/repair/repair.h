@@ -36,8 +36,7 @@ struct ps_repair_tally ps_repair_read_tally(const struct ps_store *store);
 /* Makes the next open of the store drop the snapshots or, with PS_REMEDY_REBUILD, all column
  * families that are derived from the logs. Returns RT_E_FULL if the store has had too many repairs
  * today. */
-RT_NODISCARD rt_err ps_rebuild_request(
-	struct ps_store *store, enum ps_remedy remedy, struct rt_errinfo *info);
+rt_err ps_rebuild_request(struct ps_store *store, enum ps_remedy remedy, struct rt_errinfo *info);
 
 /* Asks the next start to replace the log's table file that has made the store fail. The error text
  * `why` names the file. Returns true if the file can be replaced and the request was stored. */
@@ -49,7 +48,7 @@ bool ps_repair_take_request(const char *dir, struct rt_errinfo *info);
 /* Opens a store again after its open has failed with RT_E_CORRUPT and `info`. If a derived file is
  * damaged, opens the store without the derived families. If a log's file is damaged, opens it for
  * repairs only (ps_repair_is_exclusive). Otherwise returns RT_E_CORRUPT, and keeps `info`. */
-RT_NODISCARD rt_err ps_repair_open(
+rt_err ps_repair_open(
 	const struct ps_store_options *options, struct ps_store **out, struct rt_errinfo *info);
 /* Returns true if the store is open for repairs only, and must be reopened before it serves. */
 bool ps_repair_is_exclusive(const struct ps_store *store);
@@ -98,7 +97,7 @@ struct ps_repair_port {
  *
  * Returns RT_E_NOTFOUND if no replica sent a needed record, RT_E_AGAIN if other work must finish or
  * other damage must be repaired first, and RT_E_FULL like ps_rebuild_request. */
-RT_NODISCARD rt_err ps_repair_log(struct ps_store *store, const struct ps_damage *damage,
+rt_err ps_repair_log(struct ps_store *store, const struct ps_damage *damage,
 	const struct ps_repair_port *port, bool *out_reopens, struct rt_errinfo *info);
 
 #endif

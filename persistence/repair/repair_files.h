@@ -42,9 +42,8 @@ void ps_live_files_limit_span(struct ps_store *store, struct ps_span *span);
 #define PS_REPAIR_COST_FILE    1u
 #define PS_REPAIR_COST_REBUILD 50u
 /* Returns RT_E_FULL if a repair of this cost would exceed today's repair budget. */
-RT_NODISCARD rt_err ps_repair_check_budget(
-	const struct ps_store *store, uint32_t cost, struct rt_errinfo *info);
-RT_NODISCARD rt_err ps_repair_count(
+rt_err ps_repair_check_budget(const struct ps_store *store, uint32_t cost, struct rt_errinfo *info);
+rt_err ps_repair_count(
 	const struct ps_store *store, uint32_t cost, uint64_t bytes, struct rt_errinfo *info);
 
 /* ---- during open ---- */
@@ -52,8 +51,8 @@ bool ps_rebuild_is_due(const struct ps_store *store);
 /* Drops the column families that are derived from the logs, and deletes the REBUILD request. The
  * store must have been opened with `is_lenient` (despite unreadable files), and store->shards must
  * be set. Afterwards the store can only be closed. */
-RT_NODISCARD rt_err ps_rebuild_run(struct ps_store *store, bool is_swept, struct rt_errinfo *info);
+rt_err ps_rebuild_run(struct ps_store *store, bool is_swept, struct rt_errinfo *info);
 /* Completes or discards an interrupted file replacement. Call it before replaying the journal. */
-RT_NODISCARD rt_err ps_repair_resume(struct ps_store *store, struct rt_errinfo *info);
+rt_err ps_repair_resume(struct ps_store *store, struct rt_errinfo *info);
 
 #endif

@@ -9,14 +9,12 @@
 #ifndef PERSISTENCE_REPAIR_SCRATCH_H
 #define PERSISTENCE_REPAIR_SCRATCH_H
 
-#include <stdbool.h>
-
 #include "runtime/base/err.h"
 
 /* Returns true if `dir` holds a store on a disk that is mounted read-only. */
 bool ps_scratch_needed(const char *dir);
 /* Creates the copy. *out is the malloc'd path of a directory that opens like the store in `dir`. */
-RT_NODISCARD rt_err ps_scratch_make(const char *dir, char **out, struct rt_errinfo *info);
+rt_err ps_scratch_make(const char *dir, char **out, struct rt_errinfo *info);
 /* Deletes the copy and frees its path. Does nothing if scratch is NULL. */
 void ps_scratch_remove(char *scratch);
 

@@ -34,18 +34,18 @@ struct ps_scrub_file *ps_scrub_list(struct ps_store *store, size_t *out_count);
 /* Verifies all checksums of a file, bypassing the block cache and the page cache. `pace` may be
  * NULL. Returns RT_OK also if the store has dropped the file, RT_E_CORRUPT for damage, and
  * RT_E_CLOSED if `pace` stopped the scrub. After any other error the file is unchecked. */
-RT_NODISCARD rt_err ps_scrub_read(struct ps_store *store, const struct ps_scrub_file *file,
+rt_err ps_scrub_read(struct ps_store *store, const struct ps_scrub_file *file,
 	const struct ps_scrub_pace *pace, struct rt_errinfo *info);
 /* If the store has blob files, reads all snapshots to verify those files' checksums. Returns the
  * same codes as ps_scrub_read. Reads nothing if the store is known to be damaged. */
-RT_NODISCARD rt_err ps_scrub_read_blobs(
+rt_err ps_scrub_read_blobs(
 	struct ps_store *store, const struct ps_scrub_pace *pace, struct rt_errinfo *info);
 /* Tests the disk by reading one page in the data directory `dir`, bypassing the page cache. Returns
  * RT_E_IO if the read fails, and another error if the read cannot be attempted. */
-RT_NODISCARD rt_err ps_scrub_probe(const char *dir, struct rt_errinfo *info);
+rt_err ps_scrub_probe(const char *dir, struct rt_errinfo *info);
 /* Diagnoses an open of the store that has failed with RT_E_IO. Returns RT_E_CORRUPT if the file
  * named in `info` has a bad sector, and otherwise RT_E_IO. */
-RT_NODISCARD rt_err ps_scrub_blame_sector(const char *dir, struct rt_errinfo *info);
+rt_err ps_scrub_blame_sector(const char *dir, struct rt_errinfo *info);
 /* Looks for live files that are missing or truncated, and verifies the file in which a read failed
  * most recently. Returns false if any of these files is damaged. */
 bool ps_scrub_check_sizes(struct ps_store *store);
@@ -53,8 +53,8 @@ bool ps_scrub_check_sizes(struct ps_store *store);
 /* Hashes committed records from `from` to `upto`, but at most about a megabyte of them. Returns
  * RT_E_NOTFOUND if the first record is not committed on this replica, and RT_E_AGAIN if a sweep or
  * a wipe makes the hash unfit for a comparison. */
-RT_NODISCARD rt_err ps_scrub_hash(struct ps_store *store, uint32_t shard, uint64_t from,
-	uint64_t upto, struct ps_log_hash *out);
+rt_err ps_scrub_hash(struct ps_store *store, uint32_t shard, uint64_t from, uint64_t upto,
+	struct ps_log_hash *out);
 /* Reports as damaged the file whose record at `offset` differs from the other replicas, and
  * describes it in `info`. Returns false if no file has the record, or if the difference cannot be
  * recorded durably (ps_scrub_note_outvoted). */
@@ -63,11 +63,10 @@ bool ps_scrub_report_record(
 
 /* Durably records, for the next start, that a record differed from the other replicas, so that
  * readers of the log may have read wrong data. */
-RT_NODISCARD rt_err ps_scrub_note_outvoted(struct ps_store *store, struct rt_errinfo *info);
+rt_err ps_scrub_note_outvoted(struct ps_store *store, struct rt_errinfo *info);
 /* If a scrub has found a record that differed from the other replicas, sets *out_ms to the Unix
  * time before which views may have been built from that record. Otherwise sets it to 0. Call it at
  * startup, before any view reads the store in `dir`. */
-RT_NODISCARD rt_err ps_scrub_date_outvoted(
-	const char *dir, uint64_t *out_ms, struct rt_errinfo *info);
+rt_err ps_scrub_date_outvoted(const char *dir, uint64_t *out_ms, struct rt_errinfo *info);
 
 #endif

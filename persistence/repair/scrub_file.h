@@ -12,7 +12,7 @@
 /* Returns RT_E_CORRUPT, with the path in `info`, if the file is missing, is truncated, fails a
  * checksum or is partly unreadable. Returns RT_E_IO if the whole disk fails, and RT_E_VERSION for
  * an intact block of an unknown format. */
-RT_NODISCARD rt_err ps_scrub_file_verify(struct ps_store *store, const struct ps_scrub_file *file,
+rt_err ps_scrub_file_verify(struct ps_store *store, const struct ps_scrub_file *file,
 	const char *path, const struct ps_scrub_pace *pace, struct rt_errinfo *info);
 
 #endif

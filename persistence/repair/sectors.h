@@ -15,6 +15,6 @@
 int ps_sectors_open(const char *path);
 /* Reads the first page of a file. Returns RT_E_IO if the disk fails, and RT_E_AGAIN if the read
  * cannot be attempted or the file is empty. */
-RT_NODISCARD rt_err ps_sectors_probe(const char *path, struct rt_errinfo *info);
+rt_err ps_sectors_probe(const char *path, struct rt_errinfo *info);
 
 #endif

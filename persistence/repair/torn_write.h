@@ -12,15 +12,13 @@
 #ifndef PERSISTENCE_REPAIR_TORN_WRITE_H
 #define PERSISTENCE_REPAIR_TORN_WRITE_H
 
-#include <stdbool.h>
-
 #include "runtime/base/err.h"
 
 /* Truncates a torn last record from RocksDB's manifest or newest write-ahead log in `dir`, syncs
  * the file, and logs the repair. *out_repaired says whether there was such a record. Whether
  * durable records are missing is checked later, against the journal or, in a legacy store, the file
  * HIGHWATER (legacy_format.h). May return RT_E_IO. */
-RT_NODISCARD rt_err ps_torn_repair(const char *dir, bool *out_repaired);
+rt_err ps_torn_repair(const char *dir, bool *out_repaired);
 
 /* If RocksDB cannot sync the manifest's record of an ingestion, it deletes the ingested files. The
  * record may still be read, and RocksDB then refuses to open for lack of those files. The first
@@ -28,7 +26,7 @@ RT_NODISCARD rt_err ps_torn_repair(const char *dir, bool *out_repaired);
  * truncates the manifest in `dir` before the record that adds the file which `error`, the text of a
  * failed open, names. */
 void ps_torn_note_ingestion(const char *tmp_dir);
-RT_NODISCARD rt_err ps_torn_undo_ingestion(
+rt_err ps_torn_undo_ingestion(
 	const char *dir, const char *tmp_dir, const char *error, bool *out_repaired);
 
 #endif

@@ -23,7 +23,7 @@ struct ps_patches {
 		/* hash of the persistence id that the record must have; 0 skips that check */
 		uint64_t entity;
 		const Troupe__RecordPatch *patch;
-	} * targets;
+	} *targets;
 	size_t target_count, target_cap;
 	bool unsorted;
 };
@@ -39,8 +39,8 @@ bool ps_patches_add(struct ps_patches *patches, struct rt_bytes bytes);
 /* Adds a serialized Patch. If `pid` is empty, the entity of the patched records is not checked. */
 bool ps_patches_add_patch(struct ps_patches *patches, struct rt_bytes pid, struct rt_bytes packed);
 /* Reads the records at `offsets`, and adds those that are patches. Blocks on the disk. */
-RT_NODISCARD rt_err ps_patches_read(struct ps_patches *patches, struct ps_store *store,
-	uint32_t shard, const struct ps_offsets *offsets, struct rt_errinfo *info);
+rt_err ps_patches_read(struct ps_patches *patches, struct ps_store *store, uint32_t shard,
+	const struct ps_offsets *offsets, struct rt_errinfo *info);
 
 /* Returns the highest offset below `below` that a patch changes, or 0. */
 uint64_t ps_patches_last_below(struct ps_patches *patches, uint64_t below);
@@ -48,7 +48,7 @@ uint64_t ps_patches_last_below(struct ps_patches *patches, uint64_t below);
 uint64_t ps_patches_first_above(struct ps_patches *patches, uint64_t above);
 /* Applies the patches for `offset` to the record `bytes`. Sets *out to the malloc'd result, or to
  * empty if no patch changes the record. Returns RT_E_CORRUPT if a patch does not fit the record. */
-RT_NODISCARD rt_err ps_patches_apply(struct ps_patches *patches, uint64_t offset,
-	struct rt_bytes bytes, struct rt_bytes *out, struct rt_errinfo *info);
+rt_err ps_patches_apply(struct ps_patches *patches, uint64_t offset, struct rt_bytes bytes,
+	struct rt_bytes *out, struct rt_errinfo *info);
 
 #endif

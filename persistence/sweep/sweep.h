@@ -61,7 +61,7 @@ void ps_sweep_set_current(struct ps_store *store, uint32_t shard, bool is_curren
 
 /* Applies all pending sweeps, and purges the removed data from the files. The store must have no
  * writer and be fully indexed. Blocks. After a failure the store is as usable as before. */
-RT_NODISCARD rt_err ps_sweeps_finish(struct ps_store *store, struct rt_errinfo *info);
+rt_err ps_sweeps_finish(struct ps_store *store, struct rt_errinfo *info);
 
 /* Returns true if a new leader, whose store has all committed records, must first apply a sweep
  * before it serves the shard. That is the case if its log was copied from a replica that was part

@@ -24,7 +24,7 @@ struct ps_sweep_run {
 	 * what to remove from a range of offsets. */
 	struct ps_sweep_part {
 		uint64_t offset, from, upto;
-	} * parts;
+	} *parts;
 	size_t count, cap;
 	struct ps_patches patches; /* edits of events, logged since the previous sweep */
 	/* the log is swept from its end backwards; offsets from this one up are finished */
@@ -38,27 +38,27 @@ struct ps_sweep_run {
 bool ps_sweep_is_due(const struct ps_store *store, uint32_t shard);
 /* Does the next step of a shard's due sweep. Returns RT_E_AGAIN if more steps remain, and
  * RT_E_FENCED if the log was wiped or repaired. Any result but RT_E_AGAIN frees the run. */
-RT_NODISCARD rt_err ps_sweep_step(struct ps_sweep_run *run);
+rt_err ps_sweep_step(struct ps_sweep_run *run);
 void ps_sweep_run_done(struct ps_sweep_run *run);
 
 /* ---- the store's side (sweep_rows.c) ---- */
 /* Durably records in the shard's state that the sweep has begun (`begun`), and up to which offset
  * records may from now on be missing from the log (`reach`). */
-RT_NODISCARD rt_err ps_sweep_rows_begin(struct ps_sweep_run *run);
+rt_err ps_sweep_rows_begin(struct ps_sweep_run *run);
 /* Records that the sweep is complete, by raising `applied` in the shard's state. */
-RT_NODISCARD rt_err ps_sweep_rows_end(struct ps_sweep_run *run);
+rt_err ps_sweep_rows_end(struct ps_sweep_run *run);
 
 struct ps_sweep_window;
 /* Opens a window: a span of offsets whose records are rewritten in one step. The window ends at
  * `upto`, and *out_from is set to its first offset. */
-RT_NODISCARD rt_err ps_sweep_window_open(
+rt_err ps_sweep_window_open(
 	struct ps_sweep_run *run, uint64_t upto, uint64_t *out_from, struct ps_sweep_window **out);
 /* Adds an edit to the window. Edits must come in ascending order of offsets. `replacement` is the
  * rewritten record, or empty for PS_SWEEP_REMOVES. */
-RT_NODISCARD rt_err ps_sweep_window_edit(struct ps_sweep_window *window,
-	const struct ps_sweep_edit *edit, struct rt_bytes replacement);
+rt_err ps_sweep_window_edit(struct ps_sweep_window *window, const struct ps_sweep_edit *edit,
+	struct rt_bytes replacement);
 /* Applies the window's edits atomically if err is RT_OK, and frees the window (see
  * ps_sweep_window_open). Returns the first error. */
-RT_NODISCARD rt_err ps_sweep_window_close(struct ps_sweep_window *window, rt_err err);
+rt_err ps_sweep_window_close(struct ps_sweep_window *window, rt_err err);
 
 #endif

@@ -19,7 +19,7 @@ struct ps_sweep_entity {
 /* Drops all of an entity's records up to removed->offset from the index, since a sweep always
  * removes a prefix of the history. Adds the changes to `batch`, which must be written before the
  * same entity is passed again. */
-RT_NODISCARD rt_err ps_sweep_entity_trim(struct ps_store *store, uint32_t shard,
+rt_err ps_sweep_entity_trim(struct ps_store *store, uint32_t shard,
 	const struct ps_sweep_entity *removed, rocksdb_writebatch_t *batch,
 	struct rt_errinfo *info);
 

@@ -51,8 +51,8 @@ struct ps_sweep_record {
 bool ps_sweep_record_unpack(struct rt_bytes bytes, struct ps_sweep_record *out);
 /* Reads the sweep record at out->offset. Returns RT_E_CORRUPT if it is malformed, or refers to
  * records that do not precede it. Blocks on the disk. */
-RT_NODISCARD rt_err ps_sweep_record_read(struct ps_store *store, uint32_t shard,
-	struct ps_sweep_record *out, struct rt_errinfo *info);
+rt_err ps_sweep_record_read(struct ps_store *store, uint32_t shard, struct ps_sweep_record *out,
+	struct rt_errinfo *info);
 
 enum ps_sweep_effect {
 	PS_SWEEP_KEEPS,

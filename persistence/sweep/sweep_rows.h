@@ -8,10 +8,8 @@
 #include "persistence/db.h"
 
 /* Loads the shard's sweep state from its row, while the store is being opened. */
-RT_NODISCARD rt_err ps_sweep_rows_load(
-	struct ps_store *store, uint32_t shard, struct rt_errinfo *info);
+rt_err ps_sweep_rows_load(struct ps_store *store, uint32_t shard, struct rt_errinfo *info);
 /* Writes the sweep state to the index family's memtable. The caller holds the lock `indexing`. */
-RT_NODISCARD rt_err ps_sweep_rows_save(
-	struct ps_store *store, uint32_t shard, struct rt_errinfo *info);
+rt_err ps_sweep_rows_save(struct ps_store *store, uint32_t shard, struct rt_errinfo *info);
 
 #endif

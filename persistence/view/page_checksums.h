@@ -27,7 +27,6 @@
 #define PERSISTENCE_VIEW_PAGE_CHECKSUMS_H
 
 #include <sqlite3.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #define PS_PAGE_SIZE     4096

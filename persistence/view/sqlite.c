@@ -40,7 +40,7 @@ static rt_err sqlite_connect(
 		return RT_OK;
 	}
 	if (view->phase == PS_PHASE_LIVE && (err == RT_E_CORRUPT || err == RT_E_NOTFOUND)) {
-		rt_errinfo_set(&view->damage, RT_E_CORRUPT, "%s", why.text);
+		(void)rt_errinfo_set(&view->damage, RT_E_CORRUPT, "%s", why.text);
 	}
 	return rt_errinfo_set(info, err, "%s", why.text);
 }

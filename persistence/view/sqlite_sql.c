@@ -109,7 +109,7 @@ static rt_err sqlite_sql_failed(struct sqlite *sqlite, int rc, struct rt_errinfo
 	const char *what = rc == SQLITE_IOERR_DATA ? "checksum mismatch in a page"
 						   : sqlite3_errmsg(sqlite->db);
 	if (err == RT_E_CORRUPT) {
-		rt_errinfo_set(sqlite->sql.damage, err, "%s: %s", sqlite->path, what);
+		(void)rt_errinfo_set(sqlite->sql.damage, err, "%s: %s", sqlite->path, what);
 	}
 	return rt_errinfo_set(
 		info, err, "%s: %s%s%s", sqlite->path, what, text[0] == '\0' ? "" : ": ", text);
@@ -550,7 +550,7 @@ bool ps_sqlite_scrub(struct ps_sql *sql, uint32_t pages)
 	/* Before reporting damage, verify the pages that are in use: the page that failed the scrub
 	 * may be a free page, or one that another program wrote. */
 	if (ps_sqlite_verify(sqlite->path, &checked, &info) == RT_E_CORRUPT) {
-		rt_errinfo_set(sql->damage, RT_E_CORRUPT, "%s", info.text);
+		(void)rt_errinfo_set(sql->damage, RT_E_CORRUPT, "%s", info.text);
 	}
 	return false;
 }

@@ -20,7 +20,7 @@ const struct ps_view_backend *ps_backend_of(const char *url, struct rt_errinfo *
 	if (strncmp(url, "postgresql://", 13) == 0 || strncmp(url, "postgres://", 11) == 0) {
 		return &ps_backend_postgres;
 	}
-	rt_errinfo_set(info, RT_E_INVAL,
+	(void)rt_errinfo_set(info, RT_E_INVAL,
 		"\"%.*s...\" is not a valid view URL; expected sqlite:DIRECTORY or "
 		"postgresql://USER@HOST/DATABASE",
 		(int)(strcspn(url, ":") < 20 ? strcspn(url, ":") : 20), url);

@@ -56,8 +56,7 @@ struct ps_view_options {
 
 /* Validates a projection's names, columns and rules. Returns RT_E_INVAL, with the reason in
  * `info`. */
-RT_NODISCARD rt_err ps_view_check(
-	const struct troupe_projection *projection, struct rt_errinfo *info);
+rt_err ps_view_check(const struct troupe_projection *projection, struct rt_errinfo *info);
 
 /* Returns true if the URL names files on this machine, rather than a database server. */
 bool ps_view_is_on_disk(const char *url);
@@ -80,7 +79,7 @@ enum ps_view_state {
  * different number of shards, different tables under the same version, or a failed migration;
  * RT_E_UNAVAILABLE if there is no connection; RT_E_CORRUPT if the file is damaged or not a view;
  * and RT_E_AGAIN if another handle has the SQLite file open for writing. */
-RT_NODISCARD rt_err ps_view_open(const struct ps_view_options *options, struct ps_view **out,
+rt_err ps_view_open(const struct ps_view_options *options, struct ps_view **out,
 	enum ps_view_state *out_state, struct rt_errinfo *info);
 /* Opens a generation to build, and drops the previous live generation, which was kept for swapping
  * back. The build is either new and empty, or resumes an earlier one with the same declared tables,
@@ -90,7 +89,7 @@ RT_NODISCARD rt_err ps_view_open(const struct ps_view_options *options, struct p
  *
  * Returns RT_E_AGAIN if another instance is building or has that previous generation open, and
  * RT_E_FENCED if the live generation is not `instead_of`. */
-RT_NODISCARD rt_err ps_view_build(
+rt_err ps_view_build(
 	const struct ps_view_options *options, struct ps_view **out, struct rt_errinfo *info);
 /* Closes the view, and rolls back an open transaction. Does nothing if view is NULL. */
 void ps_view_close(struct ps_view *view);
@@ -108,13 +107,13 @@ const struct rt_errinfo *ps_view_damage(const struct ps_view *view);
 bool ps_view_scrub(struct ps_view *view, uint32_t pages);
 /* Reads the whole live generation in `dir`, which is DIR/NAME. Returns RT_E_CORRUPT if it is
  * damaged, and RT_E_NOTFOUND if none exists. *out_checked is true if its pages have checksums. */
-RT_NODISCARD rt_err ps_view_verify(const char *dir, bool *out_checked, struct rt_errinfo *info);
+rt_err ps_view_verify(const char *dir, bool *out_checked, struct rt_errinfo *info);
 
 /* ---- writing ---- */
 /* Starts a transaction. The database's own transaction is opened lazily, by the first statement or
  * the commit. Returns RT_E_UNAVAILABLE if there is no connection, RT_E_VERSION if the view is not
  * PS_VIEW_READY, and RT_E_IO for a build that must be restarted. */
-RT_NODISCARD rt_err ps_view_begin(struct ps_view *view, struct rt_errinfo *info);
+rt_err ps_view_begin(struct ps_view *view, struct rt_errinfo *info);
 /* Returns the transaction to pass to the projection's `project`. It is valid until commit or
  * rollback. */
 struct troupe_tx *ps_view_tx(struct ps_view *view);
@@ -133,15 +132,14 @@ void ps_view_undo(struct ps_view *view);
 void ps_view_advance(struct ps_view *view, uint32_t shard, uint64_t offset, uint32_t mark);
 /* Commits. The transaction ends whatever the result is. RT_E_INVAL means that some event produced a
  * row that cannot be stored, as when a sum overflows; retry the events one by one to find it. */
-RT_NODISCARD rt_err ps_view_commit(struct ps_view *view, struct rt_errinfo *info);
+rt_err ps_view_commit(struct ps_view *view, struct rt_errinfo *info);
 void ps_view_rollback(struct ps_view *view);
 
 /* ---- offsets, and the assignment of shards to instances ---- */
 /* Reads each shard's stored offset from the database into an array of shard_count items. */
-RT_NODISCARD rt_err ps_view_offsets(
-	struct ps_view *view, uint64_t *offsets, struct rt_errinfo *info);
+rt_err ps_view_offsets(struct ps_view *view, uint64_t *offsets, struct rt_errinfo *info);
 /* Reads the history mark of each shard's stored offset into an array of shard_count items. */
-RT_NODISCARD rt_err ps_view_marks(struct ps_view *view, uint32_t *marks, struct rt_errinfo *info);
+rt_err ps_view_marks(struct ps_view *view, uint32_t *marks, struct rt_errinfo *info);
 /* Renews this instance's heartbeat, and rebalances the shards evenly among the live instances. The
  * instance gives up shards beyond its share, and takes shards that are free or whose owner has been
  * silent for ttl_ms by the database's clock. out_mine gets shard_count flags, and *out_instances
@@ -151,32 +149,31 @@ RT_NODISCARD rt_err ps_view_marks(struct ps_view *view, uint32_t *marks, struct 
  * fenced, as they are before the first call. The assignment is stable once every instance has
  * called twice. With SQLite there is a single instance, which gets all shards. Returns RT_E_FENCED
  * if the generation is no longer live. */
-RT_NODISCARD rt_err ps_view_share(struct ps_view *view, uint32_t ttl_ms, bool *out_mine,
-	uint32_t *out_instances, struct rt_errinfo *info);
+rt_err ps_view_share(struct ps_view *view, uint32_t ttl_ms, bool *out_mine, uint32_t *out_instances,
+	struct rt_errinfo *info);
 /* Immediately gives up all shards that this instance (one of the view's writing processes) owns. */
-RT_NODISCARD rt_err ps_view_leave(struct ps_view *view, struct rt_errinfo *info);
+rt_err ps_view_leave(struct ps_view *view, struct rt_errinfo *info);
 /* Moves the stored offsets backward or forward in one transaction, for a reset or a skip. With
  * clear_tables it also deletes all rows and parked events. Returns RT_E_FENCED unless this instance
  * owns all shards. */
-RT_NODISCARD rt_err ps_view_reset(
+rt_err ps_view_reset(
 	struct ps_view *view, const uint64_t *offsets, bool clear_tables, struct rt_errinfo *info);
 
 /* ---- generations ---- */
 /* Finishes a generation that is being built: makes it crash-safe and readable. */
-RT_NODISCARD rt_err ps_view_seal(struct ps_view *view, struct rt_errinfo *info);
+rt_err ps_view_seal(struct ps_view *view, struct rt_errinfo *info);
 /* Makes the sealed generation live, atomically for readers. The old live generation is kept, and
  * its writers are fenced. Returns RT_E_AGAIN if the new generation is behind the live one in any
  * shard, because readers would see older data. In PostgreSQL the comparison and the swap are
  * atomic; with SQLite the live generation's writer must pause meanwhile. */
-RT_NODISCARD rt_err ps_view_swap(struct ps_view *view, struct rt_errinfo *info);
+rt_err ps_view_swap(struct ps_view *view, struct rt_errinfo *info);
 /* Like ps_view_swap, but does not check that the new generation has caught up with the live one.
  * Use it if the live generation is damaged, or was built from a log that has since diverged, as
  * after a restore. Rows of the old generation's table troupe_settings that cannot be read are not
  * carried over. */
-RT_NODISCARD rt_err ps_view_replace(struct ps_view *view, struct rt_errinfo *info);
+rt_err ps_view_replace(struct ps_view *view, struct rt_errinfo *info);
 /* Makes the previous live generation live again. Returns RT_E_NOTFOUND if none was kept. */
-RT_NODISCARD rt_err ps_view_swap_back(
-	const struct ps_view_options *options, struct rt_errinfo *info);
+rt_err ps_view_swap_back(const struct ps_view_options *options, struct rt_errinfo *info);
 
 /* The bytes that a projection's generations occupy in its database. */
 struct ps_view_sizes {
@@ -185,22 +182,21 @@ struct ps_view_sizes {
 	uint64_t building; /* a generation that is being built, or whose build was aborted */
 	uint64_t others;   /* all other slots */
 };
-RT_NODISCARD rt_err ps_view_sizes(
-	struct ps_view *view, struct ps_view_sizes *out, struct rt_errinfo *info);
+rt_err ps_view_sizes(struct ps_view *view, struct ps_view_sizes *out, struct rt_errinfo *info);
 /* Drops the previous live generation, and the remains of an aborted build. Returns RT_E_AGAIN if an
  * instance is building. Call it outside a transaction, on the live generation. */
-RT_NODISCARD rt_err ps_view_drop_old(struct ps_view *view, struct rt_errinfo *info);
+rt_err ps_view_drop_old(struct ps_view *view, struct rt_errinfo *info);
 /* Drops all generations of another slot, which holds another cluster's copy of the view. The caller
  * must have checked that no instance uses it. */
-RT_NODISCARD rt_err ps_view_drop_slot(struct ps_view *view, uint32_t slot, struct rt_errinfo *info);
+rt_err ps_view_drop_slot(struct ps_view *view, uint32_t slot, struct rt_errinfo *info);
 
 /* ---- the owner of a generation ---- */
 /* Reads the generation's owner, a text that this module stores but does not interpret. *out is
  * malloc'd, and "" if no owner was stored. */
-RT_NODISCARD rt_err ps_view_owner_get(struct ps_view *view, char **out, struct rt_errinfo *info);
+rt_err ps_view_owner_get(struct ps_view *view, char **out, struct rt_errinfo *info);
 /* Compare-and-set: stores `owner` if the stored owner equals `expected`, or if `expected` is NULL.
  * Otherwise returns RT_E_FENCED. */
-RT_NODISCARD rt_err ps_view_owner_put(
+rt_err ps_view_owner_put(
 	struct ps_view *view, const char *expected, const char *owner, struct rt_errinfo *info);
 
 /* The feed position of a database snapshot. The caller provides each array, with shard_count items,
@@ -225,8 +221,8 @@ struct ps_view_probe {
 };
 struct ps_view_reader;
 /* Inspects the reader's slot without writing anything. Errors are those of ps_view_query. */
-RT_NODISCARD rt_err ps_view_probe(struct ps_view_reader *reader, uint32_t ttl_ms,
-	struct ps_view_probe *probe, struct rt_errinfo *info);
+rt_err ps_view_probe(struct ps_view_reader *reader, uint32_t ttl_ms, struct ps_view_probe *probe,
+	struct rt_errinfo *info);
 
 /* ---- a generation's parked events (dead letters) and settings ---- */
 struct ps_view_parked {
@@ -248,41 +244,40 @@ struct ps_view_parked {
 };
 /* Parks an event as part of the current transaction; ps_view_undo does not take it back. Parking an
  * event again updates its error and attempts. */
-RT_NODISCARD rt_err ps_view_park(
+rt_err ps_view_park(
 	struct ps_view *view, const struct ps_view_parked *parked, struct rt_errinfo *info);
-RT_NODISCARD rt_err ps_view_unpark(
-	struct ps_view *view, uint32_t shard, uint64_t offset, uint32_t index);
+rt_err ps_view_unpark(struct ps_view *view, uint32_t shard, uint64_t offset, uint32_t index);
 /* Drops an entity's parked event `seq`, or all its parked events if seq is 0, in the open
  * transaction. Parked $Deleted and $Changed notices stay. The commit then also clears old pages out
  * of SQLite's write-ahead log, unless a query is reading them. */
-RT_NODISCARD rt_err ps_view_forget(struct ps_view *view, const char *type, const char *id,
-	uint64_t seq, struct rt_errinfo *info);
+rt_err ps_view_forget(struct ps_view *view, const char *type, const char *id, uint64_t seq,
+	struct rt_errinfo *info);
 /* Records in the open transaction that the projection has skipped a $Deleted or $Changed event, so
  * its tables may still hold deleted or erased data. The flag stays until a reset empties them. */
-RT_NODISCARD rt_err ps_view_note_skipped(struct ps_view *view, struct rt_errinfo *info);
-RT_NODISCARD rt_err ps_view_has_skipped(struct ps_view *view, bool *out, struct rt_errinfo *info);
+rt_err ps_view_note_skipped(struct ps_view *view, struct rt_errinfo *info);
+rt_err ps_view_has_skipped(struct ps_view *view, bool *out, struct rt_errinfo *info);
 /* Passes each parked event to `each`, ordered by shard, offset and index. The event is borrowed for
  * the call, and `each` returns false to stop. */
-RT_NODISCARD rt_err ps_view_parked_each(struct ps_view *view,
+rt_err ps_view_parked_each(struct ps_view *view,
 	bool (*each)(void *arg, const struct ps_view_parked *parked), void *arg,
 	struct rt_errinfo *info);
 /* Store and read short named settings, such as "paused", each in its own transaction. Putting NULL
  * removes a setting. ps_view_setting_get returns a string that the caller frees, or NULL if it is
  * unset. A swap copies settings to the new generation, and later puts to the old generation return
  * RT_E_FENCED. */
-RT_NODISCARD rt_err ps_view_setting_put(
+rt_err ps_view_setting_put(
 	struct ps_view *view, const char *name, const char *value, struct rt_errinfo *info);
-RT_NODISCARD rt_err ps_view_setting_get(
+rt_err ps_view_setting_get(
 	struct ps_view *view, const char *name, char **out, struct rt_errinfo *info);
 
 /* ---- reading ---- */
 /* Checks that the database accepts the projection's declared queries. Returns RT_E_INVAL, and names
  * the first bad query in `info`. */
-RT_NODISCARD rt_err ps_view_try_queries(struct ps_view *view, struct rt_errinfo *info);
+rt_err ps_view_try_queries(struct ps_view *view, struct rt_errinfo *info);
 /* Opens a handle for queries. It follows swaps: each query sees exactly the generation that is live
  * at that moment. */
-RT_NODISCARD rt_err ps_view_reader_open(const struct ps_view_options *options,
-	struct ps_view_reader **out, struct rt_errinfo *info);
+rt_err ps_view_reader_open(const struct ps_view_options *options, struct ps_view_reader **out,
+	struct rt_errinfo *info);
 void ps_view_reader_close(struct ps_view_reader *reader);
 /* Makes the reader use another slot for later queries. */
 void ps_view_reader_move(struct ps_view_reader *reader, uint32_t slot);
@@ -296,7 +291,7 @@ struct ps_view_row {
  * Returns RT_E_INVAL for bad SQL or parameters; RT_E_AGAIN if the view was swapped, is busy or does
  * not exist yet, so the caller should retry; RT_E_TIMEOUT after timeout_ms; and RT_E_UNAVAILABLE if
  * there is no connection. */
-RT_NODISCARD rt_err ps_view_query(struct ps_view_reader *reader, const char *sql,
+rt_err ps_view_query(struct ps_view_reader *reader, const char *sql,
 	const struct troupe_value *parameters, size_t parameter_count, uint32_t timeout_ms,
 	bool (*each)(void *arg, const struct ps_view_row *row), void *arg,
 	const struct ps_view_position *out_position, struct rt_errinfo *info);

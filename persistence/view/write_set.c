@@ -2,6 +2,7 @@
 #include "persistence/view/write_set.h"
 
 #include <math.h>
+#include <stdckdint.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
@@ -265,7 +266,7 @@ static rt_err write_set_add(struct troupe_value *at, struct troupe_value next)
 	RT_ASSERT(at->type == next.type);
 	if (at->type == TROUPE_INTEGER) {
 		int64_t sum;
-		if (__builtin_add_overflow(at->integer, next.integer, &sum)) {
+		if (ckd_add(&sum, at->integer, next.integer)) {
 			return RT_E_TOOLARGE;
 		}
 		at->integer = sum;

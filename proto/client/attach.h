@@ -8,14 +8,12 @@
 #define PROTO_CLIENT_ATTACH_H
 
 #include <nng/nng.h>
-#include <stdbool.h>
 
 #include "runtime/base/err.h"
 
 /* Listens on or dials each of the comma-separated URLs (url.h); `urls` may be NULL. A dialer keeps
  * reconnecting in the background. Returns RT_E_INVAL if a URL fails, and names it in `info`, which
  * must not be NULL. */
-RT_NODISCARD rt_err pr_attach(
-	nng_socket socket, const char *urls, bool listen, struct rt_errinfo *info);
+rt_err pr_attach(nng_socket socket, const char *urls, bool listen, struct rt_errinfo *info);
 
 #endif

@@ -113,14 +113,14 @@ struct troupe_client *troupe_client_open_with(const struct troupe_client_options
 	struct rt_errinfo info = {.text = "open: no URL is given in the options"};
 	struct troupe_client *client = NULL;
 	if (options != NULL && options->url != NULL) {
-		rt_errinfo_set(&info, RT_E_NOMEM, "open: out of memory");
+		(void)rt_errinfo_set(&info, RT_E_NOMEM, "open: out of memory");
 		client = calloc(1, sizeof(*client));
 	}
 	if (client != NULL) {
 		pr_wait_init(&client->lock, &client->clock_wake);
 		int result = client_open(client, options);
 		if (result != 0) {
-			rt_errinfo_set(&info, RT_E_NOMEM, "open: %s", nng_strerror(result));
+			(void)rt_errinfo_set(&info, RT_E_NOMEM, "open: %s", nng_strerror(result));
 		} else if (client_connect(client, options->url, credentials, &info)) {
 			return client;
 		}

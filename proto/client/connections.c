@@ -349,7 +349,7 @@ static struct pr_connections *connections_open(const struct pr_trust *trust,
 	void (*delivered)(void *arg), void *arg, struct rt_errinfo *info)
 {
 	struct pr_connections *connections = calloc(1, sizeof(*connections));
-	rt_errinfo_set(info, RT_E_NOMEM, "open: out of memory, file descriptors or threads");
+	(void)rt_errinfo_set(info, RT_E_NOMEM, "open: out of memory, file descriptors or threads");
 	if (connections == NULL) {
 		return NULL;
 	}

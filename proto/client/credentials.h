@@ -20,16 +20,16 @@
 
 /* Copies the token to use into `out`: `given` or, if that is NULL, the variable TROUPE_TOKEN or
  * else the content of the file TROUPE_TOKEN_FILE. `out` is "" if there is no token. */
-RT_NODISCARD rt_err pr_credentials_token(
+rt_err pr_credentials_token(
 	const char *given, char out[PR_SHOWN_TOKEN_MAX], struct rt_errinfo *info);
 /* Reads a token from a file. `source` is the name by which error texts refer to the file. */
-RT_NODISCARD rt_err pr_credentials_token_file(const char *path, const char *source,
-	char out[PR_SHOWN_TOKEN_MAX], struct rt_errinfo *info);
+rt_err pr_credentials_token_file(const char *path, const char *source, char out[PR_SHOWN_TOKEN_MAX],
+	struct rt_errinfo *info);
 
 #define PR_PATH_MAX 4096u
 
 /* Reads the file `given`, of at most `most` bytes, which may be in UTF-16. The caller frees *out. */
-RT_NODISCARD rt_err pr_credentials_load(struct rt_bytes given, const char *source, size_t most,
+rt_err pr_credentials_load(struct rt_bytes given, const char *source, size_t most,
 	struct rt_bytes *out, struct rt_errinfo *info);
 
 /* A token that follows its file. Kubernetes and other platforms replace a JWT there before it
@@ -40,7 +40,7 @@ struct pr_token_source {
 	uint64_t due_ms;
 };
 /* Finds the token as pr_credentials_token does. */
-RT_NODISCARD rt_err pr_token_source_init(
+rt_err pr_token_source_init(
 	struct pr_token_source *source, const char *given, struct rt_errinfo *info);
 /* Returns the token, and reads its file at most once a second. A file that is missing or half
  * written changes nothing. */
@@ -65,13 +65,13 @@ struct pr_trust {
 /* Loads the CA from `given` or, if that is NULL, from the variable TROUPE_CA. The value is a
  * fingerprint, PEM text, the name of a file with either, or "none". `source` is the name by which
  * error texts refer to `given`. */
-RT_NODISCARD rt_err pr_trust_init(
+rt_err pr_trust_init(
 	struct pr_trust *trust, const char *given, const char *source, struct rt_errinfo *info);
 void pr_trust_done(struct pr_trust *trust);
 
 /* Checks that the token would not be sent to another machine without TLS. If it would, returns
  * RT_E_INVAL with advice, unless `ca` (interpreted as in pr_trust_init) is "none". */
-RT_NODISCARD rt_err pr_credentials_check_url(
+rt_err pr_credentials_check_url(
 	const char *token, const char *ca, const char *url, struct rt_errinfo *info);
 
 #endif

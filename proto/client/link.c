@@ -64,7 +64,7 @@ struct rt_tls *pr_link_trust(const struct pr_trust *trust, struct rt_errinfo *in
 	rt_err err = tls != NULL ? link_set_trust(tls, trust, info)
 				 : rt_errinfo_set(info, RT_E_NOMEM, "out of memory");
 	if (err != RT_OK) {
-		rt_errinfo_wrap(info, err, "%s", trust->source);
+		(void)rt_errinfo_wrap(info, err, "%s", trust->source);
 		rt_tls_free(tls);
 		return NULL;
 	}

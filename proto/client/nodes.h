@@ -25,7 +25,6 @@
 #include <nng/nng.h>
 #include <pthread.h>
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <troupe/client.h>
@@ -119,7 +118,7 @@ struct pr_node_actions {
 /* Opens the nodes of a comma-separated URL list, and dials the one that `random` selects.
  * `credentials` has the token as it is sent, or "". pr_nodes_close must be called even after a
  * failure. */
-RT_NODISCARD rt_err pr_nodes_open(struct pr_nodes *nodes, const char *urls,
+rt_err pr_nodes_open(struct pr_nodes *nodes, const char *urls,
 	const struct troupe_credentials *credentials, uint64_t random, struct rt_errinfo *info);
 /* Returns true if the response to a ping may still arrive on an nng socket. Needs the lock. */
 bool pr_nodes_owe_ping(const struct pr_nodes *nodes);

@@ -4,7 +4,6 @@
 
 #include <pthread.h>
 #include <signal.h>
-#include <stdbool.h>
 
 /* Starts a thread with all signals blocked, because signals belong to the program that uses the
  * library. */

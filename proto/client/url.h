@@ -9,7 +9,6 @@
 #ifndef PROTO_CLIENT_URL_H
 #define PROTO_CLIENT_URL_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -22,7 +21,7 @@
 
 /* Parses one URL, and writes its normalized form to `out`. Returns false if it is invalid; `why`
  * then says what is wrong and how to write it. */
-RT_NODISCARD bool pr_url_read(
+[[nodiscard]] bool pr_url_read(
 	struct rt_bytes text, char out[PR_URL_MAX], char *why, size_t why_size);
 
 /* Inspect a URL that pr_url_read has normalized. pr_url_host returns the host without IPv6

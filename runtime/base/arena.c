@@ -1,7 +1,6 @@
 /* arena.c - a bump allocator over a list of blocks from malloc. */
 #include "runtime/base/arena.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>

@@ -12,8 +12,6 @@
 
 #include <stddef.h>
 
-#include "runtime/base/annot.h"
-
 struct rt_arena_block;
 
 struct rt_arena {
@@ -31,10 +29,10 @@ void rt_arena_done(struct rt_arena *arena);
 void rt_arena_reset(struct rt_arena *arena);
 /* Allocates `size` bytes. Returns NULL if that would exceed the limit or memory runs out. The
  * pointer that is returned for a size of 0 must not be read. */
-RT_NODISCARD void *rt_arena_alloc(struct rt_arena *arena, size_t size);
+[[nodiscard]] void *rt_arena_alloc(struct rt_arena *arena, size_t size);
 /* Copies `size` bytes into the arena and appends a NUL byte, which `size` does not include. Returns
  * NULL like rt_arena_alloc. */
-RT_NODISCARD void *rt_arena_copy(struct rt_arena *arena, const void *data, size_t size);
+[[nodiscard]] void *rt_arena_copy(struct rt_arena *arena, const void *data, size_t size);
 
 /* These two adapt an arena to ProtobufCAllocator: {rt_arena_alloc_for, rt_arena_free_for,
  * &arena}. */

@@ -1,6 +1,7 @@
 /* array.c - reallocates the arrays of array.h. */
 #include "runtime/base/array.h"
 
+#include <stdckdint.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -17,7 +18,7 @@ bool rt_array_reserve_size(void *items, size_t item_size, size_t *cap, size_t wa
 	size_t size;
 	void *old;
 	memcpy(&old, items, sizeof(old)); /* `items` points to a pointer of any type. */
-	void *moved = __builtin_mul_overflow(more, item_size, &size) ? NULL : realloc(old, size);
+	void *moved = ckd_mul(&size, more, item_size) ? NULL : realloc(old, size);
 	if (moved == NULL) {
 		return false;
 	}

@@ -12,7 +12,6 @@
 #ifndef RUNTIME_BASE_ARRAY_H
 #define RUNTIME_BASE_ARRAY_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -62,9 +61,10 @@ void rt_byte_list_done(struct rt_byte_list *list);
 
 /* The implementation of the macros above. `items` is the address of the array's pointer. */
 #define array_reserve(cap) \
-	_Generic((cap), uint32_t : rt_array_reserve_u32, size_t : rt_array_reserve_size)
-RT_NODISCARD bool rt_array_reserve_u32(void *items, size_t item_size, uint32_t *cap, size_t wanted);
-RT_NODISCARD bool rt_array_reserve_size(void *items, size_t item_size, size_t *cap, size_t wanted);
-RT_NODISCARD bool rt_ring_grow(void *items, size_t item_size, uint32_t *head, uint32_t *mask);
+	_Generic((cap), uint32_t: rt_array_reserve_u32, size_t: rt_array_reserve_size)
+[[nodiscard]] bool rt_array_reserve_u32(
+	void *items, size_t item_size, uint32_t *cap, size_t wanted);
+[[nodiscard]] bool rt_array_reserve_size(void *items, size_t item_size, size_t *cap, size_t wanted);
+[[nodiscard]] bool rt_ring_grow(void *items, size_t item_size, uint32_t *head, uint32_t *mask);
 
 #endif

@@ -8,7 +8,6 @@
 #ifndef RUNTIME_BASE_BACKGROUND_H
 #define RUNTIME_BASE_BACKGROUND_H
 
-#include <stdbool.h>
 #include <uv.h>
 
 struct rt_background {

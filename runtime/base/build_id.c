@@ -13,7 +13,7 @@ static struct loaded {
 	uintptr_t begin, end;
 	uint64_t build;
 	char name[65];
-} * loaded;
+} *loaded;
 static uint32_t loaded_count, loaded_cap;
 
 /* Returns a hash of the GNU build id in these ELF notes, or 0 if they have none. */

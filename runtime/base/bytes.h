@@ -7,7 +7,6 @@
 #ifndef RUNTIME_BASE_BYTES_H
 #define RUNTIME_BASE_BYTES_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <stdlib.h>

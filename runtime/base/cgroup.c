@@ -2,7 +2,6 @@
 #include "runtime/base/cgroup.h"
 
 #include <limits.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
 

@@ -5,6 +5,6 @@
 #include <stddef.h>
 
 #define RT_CONTAINER(member_ptr, type, member) \
-	((type *)(void *)((char *)(member_ptr)-offsetof(type, member)))
+	((type *)(void *)((char *)(member_ptr) - offsetof(type, member)))
 
 #endif

@@ -11,7 +11,6 @@
 #ifndef RUNTIME_BASE_CRASH_H
 #define RUNTIME_BASE_CRASH_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "runtime/base/bytes.h"

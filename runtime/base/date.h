@@ -6,7 +6,6 @@
 #ifndef RUNTIME_BASE_DATE_H
 #define RUNTIME_BASE_DATE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -9,8 +9,6 @@
 #ifndef RUNTIME_BASE_DESCRIPTORS_H
 #define RUNTIME_BASE_DESCRIPTORS_H
 
-#include <stdbool.h>
-
 /* Returns how many descriptors the process may have (ulimit -n). */
 int rt_descriptors_limit(void);
 /* Returns the first descriptor number that is reserved for the store. The reserve is an eighth of

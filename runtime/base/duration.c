@@ -2,6 +2,7 @@
 #include "runtime/base/duration.h"
 
 #include <ctype.h>
+#include <stdckdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -86,10 +87,7 @@ static uint64_t duration_take_unit(struct rt_bytes *text)
 static uint64_t duration_multiply_add(uint64_t a, uint64_t b, uint64_t plus)
 {
 	uint64_t result = 0;
-	return __builtin_mul_overflow(a, b, &result) ||
-			       __builtin_add_overflow(result, plus, &result)
-		       ? UINT64_MAX
-		       : result;
+	return ckd_mul(&result, a, b) || ckd_add(&result, result, plus) ? UINT64_MAX : result;
 }
 
 /* Converts a number of units to whole nanoseconds, in integers so that 0.1s is exactly 100ms. */

@@ -42,7 +42,7 @@ extern const struct rt_duration_limits rt_duration_long_ms;
 /* Parses the whole text, ignoring whitespace around it, and stores the duration in limits->unit.
  * Returns RT_E_INVAL if the text is malformed or out of range; info then says what was expected and
  * what was found. */
-RT_NODISCARD rt_err rt_duration_parse(struct rt_bytes text, const struct rt_duration_limits *limits,
+rt_err rt_duration_parse(struct rt_bytes text, const struct rt_duration_limits *limits,
 	uint64_t *out, struct rt_errinfo *info);
 
 #define RT_DURATION_CHARS 32u

@@ -12,8 +12,6 @@
 #ifndef RUNTIME_BASE_ERR_H
 #define RUNTIME_BASE_ERR_H
 
-#include <stdbool.h>
-
 #include "runtime/base/annot.h"
 
 /* The list of all error codes, as an X macro with the parameters (name, description). */
@@ -37,7 +35,8 @@
 	X(E_VERSION, "format or interface version is not supported")     \
 	X(E_IO, "system call or storage failed; see the detail")
 
-typedef enum rt_err {
+/* The compiler warns wherever a call drops an rt_err. A cast to void says that this is meant. */
+typedef enum [[nodiscard]] rt_err {
 #define X(name, text) RT_##name,
 	RT_ERR_LIST(X)
 #undef X

@@ -2,7 +2,6 @@
 #ifndef RUNTIME_BASE_INSTANT_H
 #define RUNTIME_BASE_INSTANT_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Parses a timestamp from 1970 to 9999, such as 2026-11-29T12:00:00Z. It may have a fraction of a

@@ -28,7 +28,7 @@ struct rt_latency_snapshot {
 /* Returns the inclusive upper bound of the bucket with index `step`, in nanoseconds. */
 static inline uint64_t rt_latency_bucket_max_ns(uint32_t step)
 {
-#define RT_DECADE(ns) (ns) * 10, (ns)*16, (ns)*25, (ns)*35, (ns)*50, (ns)*70
+#define RT_DECADE(ns) (ns) * 10, (ns) * 16, (ns) * 25, (ns) * 35, (ns) * 50, (ns) * 70
 	static const uint64_t ends[RT_LATENCY_BUCKETS] = {RT_DECADE(UINT64_C(10000)),
 		RT_DECADE(UINT64_C(100000)), RT_DECADE(UINT64_C(1000000)),
 		RT_DECADE(UINT64_C(10000000)), RT_DECADE(UINT64_C(100000000)),

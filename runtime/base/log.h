@@ -13,8 +13,6 @@
 #ifndef RUNTIME_BASE_LOG_H
 #define RUNTIME_BASE_LOG_H
 
-#include <stdbool.h>
-
 #include "runtime/base/annot.h"
 
 enum rt_log_level {

@@ -4,7 +4,6 @@
 #ifndef RUNTIME_BASE_PRINTABLE_H
 #define RUNTIME_BASE_PRINTABLE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "runtime/base/bytes.h"

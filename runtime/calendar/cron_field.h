@@ -22,7 +22,7 @@ enum rt_cron_field {
 
 /* Parses one field into a bit set, which is never empty. Returns RT_E_INVAL if the text is
  * malformed; info then names the field, what was expected and what was found. */
-RT_NODISCARD rt_err rt_cron_field_read(
+rt_err rt_cron_field_read(
 	enum rt_cron_field field, const char *text, uint64_t *out_set, struct rt_errinfo *info);
 
 #define RT_CRON_FIELD_CHARS 96u

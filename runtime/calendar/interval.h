@@ -7,7 +7,6 @@
 /* Parses the normalized words after "every", and sets every_ms, text and warning of *parsed.
  * Returns RT_E_INVAL if they are no interval; info then says what was found and, where possible,
  * which rule to write instead. */
-RT_NODISCARD rt_err rt_interval_read(
-	const char *words, struct rt_parsed_rule *parsed, struct rt_errinfo *info);
+rt_err rt_interval_read(const char *words, struct rt_parsed_rule *parsed, struct rt_errinfo *info);
 
 #endif

@@ -10,8 +10,7 @@
  * free-standing dash. Typographic dashes become "-". Quotes around the rule and a trailing "#
  * comment" are dropped. Returns RT_E_INVAL if the rule is too long or has a character that no rule
  * may have. */
-RT_NODISCARD rt_err rt_normalize_rule(
-	const char *text, char out[RT_RULE_MAX + 1], struct rt_errinfo *info);
+rt_err rt_normalize_rule(const char *text, char out[RT_RULE_MAX + 1], struct rt_errinfo *info);
 
 /* Removes English filler words from a normalized rule, in place: "on the 1st and 15th at 9 p.m."
  * becomes "1,15 9pm". If `ordinals` is false, "1st" stays as it is. The text never grows. */

@@ -26,7 +26,6 @@ struct rt_parsed_rule {
 
 /* Parses a rule into *out. Returns RT_E_INVAL if the text is malformed; info then names the faulty
  * part, what was expected and what was found. */
-RT_NODISCARD rt_err rt_parse_rule_text(
-	const char *text, struct rt_parsed_rule *out, struct rt_errinfo *info);
+rt_err rt_parse_rule_text(const char *text, struct rt_parsed_rule *out, struct rt_errinfo *info);
 
 #endif

@@ -7,7 +7,6 @@
 #ifndef RUNTIME_CALENDAR_PATTERN_H
 #define RUNTIME_CALENDAR_PATTERN_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define RT_PATTERN_NEVER    INT64_MAX

@@ -11,7 +11,6 @@
 #ifndef RUNTIME_CALENDAR_RULE_H
 #define RUNTIME_CALENDAR_RULE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "runtime/base/err.h"
@@ -24,7 +23,7 @@ struct rt_rule;
  * would never fire; info then names the faulty part, what was expected and what was found. Returns
  * RT_E_NOTFOUND if the system has no such zone, and RT_E_CORRUPT, RT_E_VERSION or RT_E_IO if the
  * zone's file is unusable. */
-RT_NODISCARD rt_err rt_rule_parse(const char *text, struct rt_rule **out, struct rt_errinfo *info);
+rt_err rt_rule_parse(const char *text, struct rt_rule **out, struct rt_errinfo *info);
 void rt_rule_free(struct rt_rule *rule); /* does nothing if rule is NULL */
 /* Returns the canonical text of the rule, which is the form that is stored and which parses to the
  * same rule. The text is valid until the rule is freed. */

@@ -24,8 +24,7 @@ struct rt_tzif {
 /* Parses and validates a zone file. Returns RT_E_CORRUPT if the file is damaged. Returns
  * RT_E_VERSION if the file has version 1, counts leap seconds (which Unix time does not), or has no
  * rule for the time after its last transition. */
-RT_NODISCARD rt_err rt_tzif_read(
-	struct rt_bytes file, struct rt_tzif *out, struct rt_errinfo *info);
+rt_err rt_tzif_read(struct rt_bytes file, struct rt_tzif *out, struct rt_errinfo *info);
 /* Returns the period of constant UTC offset that contains time_s, which is in Unix seconds. */
 struct rt_period rt_tzif_at(const struct rt_tzif *tzif, int64_t time_s);
 

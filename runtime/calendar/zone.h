@@ -20,7 +20,7 @@ struct rt_zone {
 /* Loads a zone. Returns RT_E_INVAL if `name` is not a valid zone name, and RT_E_NOTFOUND if the
  * system has no such zone. Returns RT_E_IO or an error of rt_tzif_read if the zone's file is
  * unusable. After a failure, calling rt_zone_done is allowed but not required. */
-RT_NODISCARD rt_err rt_zone_init(struct rt_zone *zone, const char *name, struct rt_errinfo *info);
+rt_err rt_zone_init(struct rt_zone *zone, const char *name, struct rt_errinfo *info);
 void rt_zone_done(struct rt_zone *zone);
 
 #endif

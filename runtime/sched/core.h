@@ -9,7 +9,6 @@
 #ifndef RUNTIME_SCHED_CORE_H
 #define RUNTIME_SCHED_CORE_H
 
-#include <stdalign.h>
 #include <stdatomic.h>
 
 #include "runtime/base/assert.h"
@@ -109,7 +108,7 @@ extern _Thread_local struct rt_thread *rt_thread_current;
 struct rt_system *rt_system_build(
 	const struct rt_system_options *options, struct rt_time_source time);
 
-RT_NODISCARD rt_err rt_loop_open(struct rt_thread *thread, struct rt_errinfo *info);
+rt_err rt_loop_open(struct rt_thread *thread, struct rt_errinfo *info);
 /* The main function of a thread; `arg` is its struct rt_thread. */
 void rt_loop_run(void *arg);
 void rt_loop_close(struct rt_thread *thread);

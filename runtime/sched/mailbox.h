@@ -44,7 +44,7 @@ void rt_mailbox_done(struct rt_thread *thread, struct rt_mailbox *mailbox);
 
 /* Appends a message, which must stay alive until the handler gets it. The handler runs later, never
  * inside this call. Returns RT_E_FULL, and changes nothing, if `capacity` messages already wait. */
-RT_NODISCARD rt_err rt_mailbox_push(
+rt_err rt_mailbox_push(
 	struct rt_thread *thread, struct rt_mailbox *mailbox, struct rt_message *message);
 
 #endif

@@ -10,7 +10,6 @@
 #define RUNTIME_SCHED_PARK_H
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #define RT_PARK_PARKED   1u

@@ -30,10 +30,10 @@ struct rt_system_options {
 
 /* Creates the event loops, but does not start the threads. `options` may be NULL for the defaults.
  * Returns RT_E_IO if a loop cannot be created. */
-RT_NODISCARD rt_err rt_system_new(
+rt_err rt_system_new(
 	const struct rt_system_options *options, struct rt_system **out, struct rt_errinfo *info);
 /* Starts the threads. Returns RT_E_NOMEM, with the system stopped, if one cannot be created. */
-RT_NODISCARD rt_err rt_system_start(struct rt_system *system, struct rt_errinfo *info);
+rt_err rt_system_start(struct rt_system *system, struct rt_errinfo *info);
 /* Waits until all threads are idle, for at most 2 s, then ends their loops and joins them. Posts
  * that arrive too late for their thread run on the caller's thread, here or in rt_system_free. A
  * second call does nothing. Must not be called on an rt_thread. */

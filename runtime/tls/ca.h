@@ -43,7 +43,7 @@ char *rt_key_generate(void);
  * certificate in one text. */
 char *rt_ca_generate(uint64_t now_ms);
 /* Returns RT_E_INVAL unless `ca` contains a private key and a CA certificate for that key. */
-RT_NODISCARD rt_err rt_ca_check(const char *ca, struct rt_errinfo *info);
+rt_err rt_ca_check(const char *ca, struct rt_errinfo *info);
 
 struct rt_certificate_request {
 	const char *public_key;
@@ -53,8 +53,8 @@ struct rt_certificate_request {
 };
 /* Issues a certificate. *out receives the new certificate followed by the CA's certificate. Returns
  * RT_E_INVAL, with the reason in info, if the CA or the request is unusable. */
-RT_NODISCARD rt_err rt_ca_sign(const char *ca, const struct rt_certificate_request *request,
-	char **out, struct rt_errinfo *info);
+rt_err rt_ca_sign(const char *ca, const struct rt_certificate_request *request, char **out,
+	struct rt_errinfo *info);
 
 /* Returns true if the first certificate in `pem` was signed by this CA and is valid for exactly
  * these names. */

@@ -16,7 +16,6 @@
 #ifndef RUNTIME_TLS_HANDSHAKE_QUEUE_H
 #define RUNTIME_TLS_HANDSHAKE_QUEUE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/queue.h>
 #include <uv.h>

@@ -18,7 +18,6 @@
 #ifndef RUNTIME_TLS_TLS_H
 #define RUNTIME_TLS_TLS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 
@@ -61,7 +60,7 @@ struct rt_tls *rt_tls_new(void);
 void rt_tls_free(struct rt_tls *tls); /* does nothing if tls is NULL */
 /* Replaces the configuration. Returns RT_E_INVAL, and keeps the old configuration, if a setting is
  * unusable; info then says which setting and why. */
-RT_NODISCARD rt_err rt_tls_set(
+rt_err rt_tls_set(
 	struct rt_tls *tls, const struct rt_tls_settings *settings, struct rt_errinfo *info);
 /* Returns the certificate that this side currently presents, as PEM that the caller frees, or NULL
  * if there is none. */
@@ -130,13 +129,13 @@ char *rt_tls_peer_ca(const struct rt_tls_stream *stream);
 /* Writes the channel binding (RFC 9266): bytes that both ends of this connection share and that no
  * other connection has. Returns false if the handshake is not complete or the connection has no
  * unique binding. */
-RT_NODISCARD bool rt_tls_binding(struct rt_tls_stream *stream, uint8_t out[RT_TLS_BINDING_BYTES]);
+[[nodiscard]] bool rt_tls_binding(struct rt_tls_stream *stream, uint8_t out[RT_TLS_BINDING_BYTES]);
 
 /* ---- certificates ---- */
 /* Normalizes a SHA-256 fingerprint that a user typed: in any letter case, with colons or spaces,
  * with or without "sha256:", or as the line that `openssl x509 -fingerprint -sha256` prints.
  * Returns RT_E_INVAL if the text is none of these; info then says what was found. */
-RT_NODISCARD rt_err rt_tls_fingerprint_parse(
+rt_err rt_tls_fingerprint_parse(
 	const char *typed, char out[RT_TLS_FINGERPRINT], struct rt_errinfo *info);
 
 /* A summary of a certificate for display. The texts are printable ASCII, and end in "..." if they
@@ -155,10 +154,10 @@ struct rt_certificate_info {
 bool rt_tls_first_expiring_ca(struct rt_tls *tls, struct rt_certificate_info *out);
 /* Summarizes the first certificate in `pem`. Returns an error if the text has no readable
  * certificate. */
-RT_NODISCARD rt_err rt_tls_describe(
+rt_err rt_tls_describe(
 	struct rt_bytes pem, struct rt_certificate_info *out, struct rt_errinfo *info);
 /* Rewrites all certificates in `pem` as strictly formatted PEM, for libraries with a less lenient
  * parser. The caller frees *out. */
-RT_NODISCARD rt_err rt_tls_clean(struct rt_bytes pem, char **out, struct rt_errinfo *info);
+rt_err rt_tls_clean(struct rt_bytes pem, char **out, struct rt_errinfo *info);
 
 #endif

@@ -11,10 +11,9 @@
 
 /* ---- pem.c: both parsers leave the thread's OpenSSL error queue empty ---- */
 /* Parses all certificates in `file`, and fails if there is none. Free *out with rt_pem_free. */
-RT_NODISCARD rt_err rt_pem_certificates(
-	struct rt_bytes file, STACK_OF(X509) * *out, struct rt_errinfo *info);
+rt_err rt_pem_certificates(struct rt_bytes file, STACK_OF(X509) * *out, struct rt_errinfo *info);
 void rt_pem_free(STACK_OF(X509) * certificates);
-RT_NODISCARD rt_err rt_pem_key(struct rt_bytes file, EVP_PKEY **out, struct rt_errinfo *info);
+rt_err rt_pem_key(struct rt_bytes file, EVP_PKEY **out, struct rt_errinfo *info);
 
 /* ---- ca.c: keys that Troupe itself has written; aborts if memory runs out ---- */
 /* Parses the public or the private key in strictly formatted PEM. Returns NULL if there is none. */

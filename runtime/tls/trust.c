@@ -158,7 +158,7 @@ int rt_trust_verify(X509_STORE_CTX *check, void *unused)
 
 #define TEXT_OF(number) #number
 #define TEXT(number)    TEXT_OF(number)
-#define NO_VERSION      "the two sides have no version of TLS in common: this side supports 1.2 and 1.3"
+#define NO_VERSION "the two sides have no version of TLS in common: this side supports 1.2 and 1.3"
 #define NO_CIPHER                                                                           \
 	"the two sides have no cipher in common: this side supports ECDHE with AES-GCM or " \
 	"ChaCha20"

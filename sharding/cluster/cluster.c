@@ -140,7 +140,7 @@ static bool decide_found(const Troupe__Cluster__ClusterState *state,
 	founder.state = SH_NODE_UP;
 	founder.drain = false;
 	if (founder.name[0] == '\0') {
-		founder.name = (char *)(uintptr_t) "n1";
+		founder.name = (char *)(uintptr_t)"n1";
 	}
 	event.founder = &founder;
 	if (!refuse_settings(out, event.replication, event.moves_max, event.dead_after_ms) ||

@@ -281,10 +281,12 @@ static bool apply_state(
 {
 	static const bool edges[SH_NODE_LEFT + 1][SH_NODE_LEFT + 1] = {
 		[SH_NODE_UP] = {[SH_NODE_DRAINING] = true, [SH_NODE_DEAD] = true},
-		[SH_NODE_DRAINING] =
-			{[SH_NODE_UP] = true, [SH_NODE_DEAD] = true, [SH_NODE_LEFT] = true},
-		[SH_NODE_DEAD] =
-			{[SH_NODE_UP] = true, [SH_NODE_DRAINING] = true, [SH_NODE_LEFT] = true},
+		[SH_NODE_DRAINING] = {[SH_NODE_UP] = true,
+			[SH_NODE_DEAD] = true,
+			[SH_NODE_LEFT] = true},
+		[SH_NODE_DEAD] = {[SH_NODE_UP] = true,
+			[SH_NODE_DRAINING] = true,
+			[SH_NODE_LEFT] = true},
 	};
 	Troupe__Cluster__Member *member = sh_cluster_node(at, event->node);
 	if (member == NULL || (unsigned)event->state > SH_NODE_LEFT ||

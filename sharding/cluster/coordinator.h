@@ -55,7 +55,7 @@ struct sh_coordinator_options {
 	const char *zone;
 };
 
-RT_NODISCARD rt_err sh_coordinator_new(
+rt_err sh_coordinator_new(
 	const struct sh_coordinator_options *options, struct sh_coordinator **out);
 void sh_coordinator_free(struct sh_coordinator *coordinator);
 
@@ -82,7 +82,7 @@ void sh_coordinator_tick(struct sh_coordinator *coordinator, uint64_t now_ms);
 uint64_t sh_coordinator_next_timeout(const struct sh_coordinator *coordinator);
 /* Appends the JSON for "troupe cluster status" to out. Returns RT_E_FENCED if the coordinator is
  * not active on this node, and RT_E_AGAIN if it has not received the cluster's state yet. */
-RT_NODISCARD rt_err sh_coordinator_status(
+rt_err sh_coordinator_status(
 	const struct sh_coordinator *coordinator, uint64_t now_ms, struct pr_buffer *out);
 
 #endif

@@ -58,16 +58,14 @@ struct sh_reports {
 	struct rt_arena arena;
 };
 
-RT_NODISCARD rt_err sh_reports_init(
-	struct sh_reports *reports, uint32_t group_count, uint64_t now_ms);
+rt_err sh_reports_init(struct sh_reports *reports, uint32_t group_count, uint64_t now_ms);
 void sh_reports_done(struct sh_reports *reports); /* frees the memory; safe on a zeroed struct */
 
 /* Records a packed NodeReport from the node `from`. Returns RT_E_PROTO, with nothing changed, if
  * the report is invalid or the node is unknown. Returns RT_E_CLOSED if the node has left; its table
  * version is still recorded, but not its replicas. May also return RT_E_NOMEM. */
-RT_NODISCARD rt_err sh_reports_take(struct sh_reports *reports,
-	const Troupe__Cluster__ClusterState *state, uint64_t now_ms, uint64_t from,
-	struct rt_bytes bytes);
+rt_err sh_reports_take(struct sh_reports *reports, const Troupe__Cluster__ClusterState *state,
+	uint64_t now_ms, uint64_t from, struct rt_bytes bytes);
 
 /* Returns the node to which the node `self` should send its report for the coordinator, or 0 to
  * send it to all nodes. `leader` is the meta group's leader as known to `self`, or 0. `named` is

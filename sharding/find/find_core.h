@@ -53,12 +53,12 @@ struct sh_find_deleted {
 };
 /* Call sh_find_deleted_close even if the open fails. It returns `err` if that is an error, or else
  * the first error of the lookups or of closing. */
-RT_NODISCARD rt_err sh_find_deleted_open(
+rt_err sh_find_deleted_open(
 	struct sh_find_deleted *deleted, struct sh_find_job *finding, struct ps_store *store);
 bool sh_find_is_deleted(struct sh_find_deleted *deleted, struct rt_bytes pid);
-RT_NODISCARD rt_err sh_find_deleted_close(struct sh_find_deleted *deleted, rt_err err);
+rt_err sh_find_deleted_close(struct sh_find_deleted *deleted, rt_err err);
 
-RT_NODISCARD rt_err sh_find_ids(struct sh_find_job *finding, struct ps_store *store);
-RT_NODISCARD rt_err sh_find_text(struct sh_find_job *finding, struct ps_store *store);
+rt_err sh_find_ids(struct sh_find_job *finding, struct ps_store *store);
+rt_err sh_find_text(struct sh_find_job *finding, struct ps_store *store);
 
 #endif

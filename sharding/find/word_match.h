@@ -22,7 +22,7 @@
 struct sh_words;
 
 /* Parses a search text into words. Returns RT_E_INVAL if it has no word, or exceeds the limits. */
-RT_NODISCARD rt_err sh_words_new(const char *text, struct sh_words **out, struct rt_errinfo *info);
+rt_err sh_words_new(const char *text, struct sh_words **out, struct rt_errinfo *info);
 void sh_words_free(struct sh_words *words); /* NULL is a no-op */
 
 /* Returns true if the event contains all the words. *out_excerpt is then the JSON around the first

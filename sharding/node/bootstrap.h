@@ -31,12 +31,12 @@ struct sh_node;
 /* Joins a cluster, or decides to found one. On RT_OK, *joined is the cluster's reply, which the
  * caller frees with protobuf-c, or NULL if this node is to found the cluster. Returns RT_E_CLOSED
  * if the node was stopped, and RT_E_INVAL, with the reason in info, if the cluster refused it. */
-RT_NODISCARD rt_err sh_bootstrap_run(
+rt_err sh_bootstrap_run(
 	struct sh_node *node, Troupe__Cluster__Joined **joined, struct rt_errinfo *info);
 /* Marks the node as stranded (it has lost its data, and waits for an operator), and blocks until
  * the node is stopped; then returns RT_E_CLOSED. `why` is the reason given to callers, or NULL to
  * use the text of the file SH_STRANDED. */
-RT_NODISCARD rt_err sh_bootstrap_strand(struct sh_node *node, const char *why);
+rt_err sh_bootstrap_strand(struct sh_node *node, const char *why);
 
 /* Writes a message for the operator to out: the node `who` of another cluster has dialled this node
  * as its member `wanted`, and what can be done about it. */

@@ -21,7 +21,7 @@
 void sh_crash_log_open(const char *dir, uint64_t instance);
 /* Starts the thread that sends and saves crash notes. Call it before the shard threads run. peers
  * is NULL for a standalone node. */
-RT_NODISCARD rt_err sh_crash_log_start(struct sh_peers *peers, struct rt_errinfo *info);
+rt_err sh_crash_log_start(struct sh_peers *peers, struct rt_errinfo *info);
 void sh_crash_log_stop(void); /* stops the crash log's thread; call it before closing the peers */
 
 /* Events from the transport: sh_crash_log_heard takes the body of a received SH_FRAME_CRASHES, and

@@ -8,7 +8,6 @@
 #ifndef SHARDING_NODE_FANOUT_H
 #define SHARDING_NODE_FANOUT_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define SH_FANOUT_ALL_UPTO 4u /* with no more peers than this, all get every message */

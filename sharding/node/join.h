@@ -23,12 +23,12 @@ struct sh_joiner {
 	struct sh_node_keys keys;
 	bool member; /* the node is already a member, and asks only for the cluster's CA */
 };
-RT_NODISCARD rt_err sh_joining_begin(
+rt_err sh_joining_begin(
 	const struct sh_joiner *who, struct sh_joining **out, struct rt_errinfo *info);
 /* Polls the request to join. Returns RT_E_AGAIN if there is no response yet, and RT_E_INVAL, with
  * the reason in info, if the cluster refused. On RT_OK the caller frees *out with protobuf-c, and a
  * CA that came with the response has been passed to keys.given. */
-RT_NODISCARD rt_err sh_joining_poll(
+rt_err sh_joining_poll(
 	struct sh_joining *joining, Troupe__Cluster__Joined **out, struct rt_errinfo *info);
 /* Abandons the request and frees it; NULL is a no-op. */
 void sh_joining_end(struct sh_joining *joining);

@@ -11,7 +11,6 @@
 #ifndef SHARDING_NODE_LOST_DATA_PROBE_H
 #define SHARDING_NODE_LOST_DATA_PROBE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "sharding/transport/handshake.h"

@@ -118,9 +118,9 @@ struct sh_node_options {
  * address is in use. Calls may be submitted from then on. They wait while sh_node_start opens the
  * store, and fail with UNAVAILABLE and a reason while it waits for a cluster. sh_node_start returns
  * RT_E_CLOSED if the callback `stopped` returned true. */
-RT_NODISCARD rt_err sh_node_new(const struct sh_node_options *options,
-	const struct ac_registry *registry, struct sh_node **out, struct rt_errinfo *info);
-RT_NODISCARD rt_err sh_node_start(struct sh_node *node, struct rt_errinfo *info);
+rt_err sh_node_new(const struct sh_node_options *options, const struct ac_registry *registry,
+	struct sh_node **out, struct rt_errinfo *info);
+rt_err sh_node_start(struct sh_node *node, struct rt_errinfo *info);
 /* Returns the node's shard threads. Valid between sh_node_start and sh_node_close. */
 struct rt_system *sh_node_threads(const struct sh_node *node);
 /* Valid between sh_node_start and sh_node_close. */

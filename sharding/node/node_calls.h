@@ -33,7 +33,7 @@ struct sh_fanout {
 		 * reply, and how many of its items are merged so far. */
 		void *reply;
 		size_t taken;
-	} * parts;
+	} *parts;
 	struct rt_bytes payload;
 	_Atomic uint32_t left;
 };

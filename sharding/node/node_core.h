@@ -199,19 +199,19 @@ void sh_node_answer_enter(struct sh_node *node, struct ac_call *call);
 
 /* ---- services/features.c ---- */
 /* Loads the stored feature level. Returns RT_E_VERSION if this build does not support it. */
-RT_NODISCARD rt_err sh_node_open_features(struct sh_node *node, struct rt_errinfo *info);
+rt_err sh_node_open_features(struct sh_node *node, struct rt_errinfo *info);
 /* Applies the feature level of a new cluster table. Called on shard thread 0. */
 void sh_node_take_features(struct sh_node *node, const Troupe__Cluster__ClusterState *state);
 
 /* ---- node_membership.c ---- */
 /* Binds the socket for other nodes, before the transport is opened. */
-RT_NODISCARD rt_err sh_node_listen(struct sh_node *node, struct rt_errinfo *info);
+rt_err sh_node_listen(struct sh_node *node, struct rt_errinfo *info);
 /* Opens the store. A new node first joins or founds a cluster, and then creates the store. */
-RT_NODISCARD rt_err sh_node_open_store(struct sh_node *node, struct rt_errinfo *info);
-RT_NODISCARD rt_err sh_node_open_peers(struct sh_node *node, struct rt_errinfo *info);
+rt_err sh_node_open_store(struct sh_node *node, struct rt_errinfo *info);
+rt_err sh_node_open_peers(struct sh_node *node, struct rt_errinfo *info);
 /* Waits briefly for the nodes at the --join URLs to identify themselves. Returns RT_E_INVAL, with
  * the fix in info, if they belong to a different cluster than the data directory. */
-RT_NODISCARD rt_err sh_node_check_join(struct sh_node *node, struct rt_errinfo *info);
+rt_err sh_node_check_join(struct sh_node *node, struct rt_errinfo *info);
 /* Applies a newer cluster state that the coordinator has sent; implements `table` of struct
  * sh_region_options. */
 void sh_node_take_table(void *node, const Troupe__Cluster__ClusterState *state);

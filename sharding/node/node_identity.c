@@ -51,7 +51,7 @@ static Troupe__Cluster__ClusterState *identity_read_state(struct sh_node *node, 
 static char *identity_rpc_url(struct sh_node *node)
 {
 	char *rpc = atomic_load(&node->rpc);
-	return rpc != NULL ? rpc : (char *)(uintptr_t) "";
+	return rpc != NULL ? rpc : (char *)(uintptr_t)"";
 }
 
 /* Announces the node's TLS identity to the coordinator. The node's addresses are sent along,
@@ -74,9 +74,9 @@ static void identity_announce(struct sh_node *node, const Troupe__Cluster__Membe
 			.expected = seq + 1,
 			.payload = packed});
 	if (out->code == TROUPE__CODE__CODE_REFUSED) {
-		rt_errinfo_set(info, RT_E_INVAL, "%.*s", RT_BYTES_ARG(out->error));
+		(void)rt_errinfo_set(info, RT_E_INVAL, "%.*s", RT_BYTES_ARG(out->error));
 	} else if (out->code == TROUPE__CODE__CODE_OK && out->events == 0) {
-		rt_errinfo_set(info, RT_E_VERSION,
+		(void)rt_errinfo_set(info, RT_E_VERSION,
 			"the coordinator runs an earlier release, which cannot record TLS "
 			"identities: upgrade the next node");
 	}
@@ -107,10 +107,10 @@ static void identity_fetch_ca(
 		err = err == RT_E_AGAIN && ms < 2 * ASK_MS ? RT_OK : err;
 	}
 	if (err == RT_E_AGAIN) {
-		rt_errinfo_set(info, err, "no response");
+		(void)rt_errinfo_set(info, err, "no response");
 	}
 	if (err != RT_OK) {
-		rt_errinfo_wrap(info, err, "cannot get the cluster's CA from node %llu at %s",
+		(void)rt_errinfo_wrap(info, err, "cannot get the cluster's CA from node %llu at %s",
 			(unsigned long long)holder->node, url);
 	}
 	troupe__cluster__joined__free_unpacked(joined, NULL);
@@ -163,7 +163,8 @@ static enum sh_identity_step identity_step(struct sh_node *node,
 		return lacks ? SH_IDENTITY_MAKE_CA : SH_IDENTITY_DONE;
 	}
 	if (strcmp(holder->authority, SH_CLUSTER_CLAIMED) == 0) {
-		rt_errinfo_set(info, RT_E_AGAIN, "waiting for node %llu to create the cluster's CA",
+		(void)rt_errinfo_set(info, RT_E_AGAIN,
+			"waiting for node %llu to create the cluster's CA",
 			(unsigned long long)holder->node);
 	} else {
 		identity_fetch_ca(node, holder, info);
@@ -181,7 +182,7 @@ enum sh_identity_step sh_node_sync_identity(
 	if (state != NULL) {
 		step = identity_step(node, state, seq, fingerprint, info);
 	} else {
-		rt_errinfo_set(
+		(void)rt_errinfo_set(
 			info, RT_E_UNAVAILABLE, "cannot read the cluster's state: no response");
 	}
 	troupe__cluster__cluster_state__free_unpacked(state, NULL);

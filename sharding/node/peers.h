@@ -21,7 +21,7 @@ struct sh_peers;
 
 /* Opens the transport on the node's listening socket, and sets node->membership.peers. Call it
  * before the shard threads run; received frames reach the regions once the threads do. */
-RT_NODISCARD rt_err sh_peers_open(struct sh_node *node, struct rt_errinfo *info);
+rt_err sh_peers_open(struct sh_node *node, struct rt_errinfo *info);
 /* Closes the transport, so that no more frames reach the regions. Call it after the shard threads
  * have stopped and before the regions are freed. NULL is a no-op. */
 void sh_peers_close(struct sh_peers *peers);

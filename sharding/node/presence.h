@@ -37,7 +37,7 @@ struct sh_presence {
 struct sh_presences;
 /* Opens a client for each of the comma-separated URLs. `ca` names the CA to trust, in the form that
  * clients use. Returns RT_E_INVAL if a URL is invalid. */
-RT_NODISCARD rt_err sh_presences_open(
+rt_err sh_presences_open(
 	const char *urls, const char *ca, struct sh_presences **out, struct rt_errinfo *info);
 void sh_presences_close(struct sh_presences *presences); /* NULL is a no-op */
 /* Sends the call "presence" to every node that has no earlier one in flight. Does not wait for the

@@ -7,7 +7,6 @@
 #ifndef SHARDING_RAFT_MEMBERS_H
 #define SHARDING_RAFT_MEMBERS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "runtime/base/bytes.h"
@@ -33,7 +32,7 @@ uint32_t sh_members_voter_count(const struct sh_members *members);
 uint32_t sh_members_rank(const struct sh_members *members, uint64_t node);
 /* Adds a node, or changes whether a member votes. Returns RT_E_FULL if the set already has
  * SH_MEMBERS_MAX nodes, and RT_E_INVAL if node is 0. */
-RT_NODISCARD rt_err sh_members_put(struct sh_members *members, uint64_t node, bool votes);
+rt_err sh_members_put(struct sh_members *members, uint64_t node, bool votes);
 void sh_members_remove(struct sh_members *members, uint64_t node);
 bool sh_members_equal(const struct sh_members *a, const struct sh_members *b);
 /* Returns how many nodes were added, removed, promoted or demoted between the sets a and b. */
@@ -44,6 +43,6 @@ uint32_t sh_members_distance(const struct sh_members *a, const struct sh_members
 size_t sh_members_encode(const struct sh_members *members, uint8_t out[SH_MEMBERS_BYTES]);
 /* Decodes what sh_members_encode wrote. Returns RT_E_CORRUPT for a wrong length, a node id that is
  * 0 or out of order, or a voter bit without a node. */
-RT_NODISCARD rt_err sh_members_decode(struct rt_bytes bytes, struct sh_members *out);
+rt_err sh_members_decode(struct rt_bytes bytes, struct sh_members *out);
 
 #endif

@@ -345,31 +345,31 @@ struct sh_raft_restore {
 /* Initialises the Raft state machine from its stored state up to the floor, the index up to which
  * the log is compacted. Next, pass the entries above the floor to sh_raft_restore_entries in order,
  * then call sh_raft_start. A new shard has term 0, floor 0 and its initial members. */
-RT_NODISCARD rt_err sh_raft_init(struct sh_raft *raft, const struct sh_raft_settings *settings,
+rt_err sh_raft_init(struct sh_raft *raft, const struct sh_raft_settings *settings,
 	const struct sh_raft_restore *restore, struct sh_out_queue *out);
 /* Restores the next `count` entries of the log, which all have this term. `members` is NULL, or the
  * membership that a single entry holds. Returns RT_E_CORRUPT if the term is lower than that of the
  * previous entry, or higher than the stored current term. */
-RT_NODISCARD rt_err sh_raft_restore_entries(
+rt_err sh_raft_restore_entries(
 	struct sh_raft *raft, uint32_t count, uint64_t term, const struct sh_members *members);
 /* Starts the member, and treats all restored entries as durable. A sole voter becomes leader at
  * once if the membership that makes it the sole voter is committed. Any other member waits for a
  * leader. */
-RT_NODISCARD rt_err sh_raft_start(struct sh_raft *raft, uint64_t now);
+rt_err sh_raft_start(struct sh_raft *raft, uint64_t now);
 void sh_raft_done(struct sh_raft *raft);
 
 /* ---- inputs ---- */
-RT_NODISCARD rt_err sh_raft_tick(struct sh_raft *raft, uint64_t now);
+rt_err sh_raft_tick(struct sh_raft *raft, uint64_t now);
 /* Returns the time at which sh_raft_tick is next due, or UINT64_MAX if no tick is needed. */
 uint64_t sh_raft_next_timeout(const struct sh_raft *raft);
 /* Handles a message from a peer. For an APPEND, entries describes its message->count entries;
  * otherwise entries is NULL. */
-RT_NODISCARD rt_err sh_raft_recv(struct sh_raft *raft, uint64_t now,
-	const struct sh_raft_message *message, const struct sh_raft_entry *entries);
+rt_err sh_raft_recv(struct sh_raft *raft, uint64_t now, const struct sh_raft_message *message,
+	const struct sh_raft_entry *entries);
 /* Appends `count` ordinary records to the leader's log, and sets *out_first to the first index.
  * Returns RT_E_FENCED if this node is not the leader, and RT_E_AGAIN during a leadership
  * transfer. */
-RT_NODISCARD rt_err sh_raft_propose(struct sh_raft *raft, uint32_t count, uint64_t *out_first);
+rt_err sh_raft_propose(struct sh_raft *raft, uint32_t count, uint64_t *out_first);
 /* Proposes a single-server membership change: one node added, removed, promoted or demoted [D 4.1].
  *
  * A node joins as a learner, and is promoted only once it responds. A node that was removed earlier
@@ -380,19 +380,19 @@ RT_NODISCARD rt_err sh_raft_propose(struct sh_raft *raft, uint32_t count, uint64
  * is not yet a member, is silent, or lags by more than the window. Returns RT_E_INVAL if the change
  * affects more than one node or leaves no voter. An unchanged membership is accepted only as a
  * fence (sh_raft_needs_fence). */
-RT_NODISCARD rt_err sh_raft_propose_members(
+rt_err sh_raft_propose_members(
 	struct sh_raft *raft, const struct sh_members *members, uint64_t *out_index);
 /* Reports that the log is durable up to index. Pass the generation that came with SH_OUT_APPEND; a
  * report from before a truncation is ignored. */
-RT_NODISCARD rt_err sh_raft_stored(struct sh_raft *raft, uint64_t index, uint64_t generation);
+rt_err sh_raft_stored(struct sh_raft *raft, uint64_t index, uint64_t generation);
 /* Reports that the replica has sent the first `count` entries of the APPEND that the core emitted
  * for `node`. A count of 0 means that the records cannot be sent yet; the core then emits no more
  * entries for the node until sh_raft_resume. */
-RT_NODISCARD rt_err sh_raft_sent(struct sh_raft *raft, uint64_t node, uint32_t count);
-RT_NODISCARD rt_err sh_raft_resume(struct sh_raft *raft, uint64_t node);
+rt_err sh_raft_sent(struct sh_raft *raft, uint64_t node, uint32_t count);
+rt_err sh_raft_resume(struct sh_raft *raft, uint64_t node);
 /* Reports that a snapshot install has finished: the shard was fetched from a committed log, and is
  * durable here up to index. */
-RT_NODISCARD rt_err sh_raft_installed(
+rt_err sh_raft_installed(
 	struct sh_raft *raft, uint64_t index, uint64_t term, const struct sh_raft_set *set);
 /* Reports that the replica has applied the commits up to index. Compaction never passes that
  * index. */
@@ -411,14 +411,14 @@ void sh_raft_compact(struct sh_raft *raft, uint64_t floor);
 /* Starts a leadership transfer to `node`. The transfer is abandoned after one election timeout.
  * Returns RT_E_INVAL if `node` is this node or not a voter, and RT_E_FENCED if this node is not the
  * leader. */
-RT_NODISCARD rt_err sh_raft_transfer(struct sh_raft *raft, uint64_t now, uint64_t node);
+rt_err sh_raft_transfer(struct sh_raft *raft, uint64_t now, uint64_t node);
 
 /* Finds out whether this node was removed while all the members that it knows were replaced. Sends
  * a pre-vote request to `node`, the reported current leader, who responds with SH_MSG_REMOVED if
  * so. Sends nothing unless a pre-vote is in progress, nor if `node` is a known voter. A learner has
  * no election timer, so this call starts its pre-vote once it has not heard from a leader for an
  * election timeout. */
-RT_NODISCARD rt_err sh_raft_ask_removed(struct sh_raft *raft, uint64_t now, uint64_t node);
+rt_err sh_raft_ask_removed(struct sh_raft *raft, uint64_t now, uint64_t node);
 
 /* ---- linearizable reads [D 6.4] ---- */
 struct sh_raft_read {
@@ -428,11 +428,10 @@ struct sh_raft_read {
 };
 /* Begins a read-index read: starts a heartbeat round to confirm leadership. Returns RT_E_FENCED if
  * this node is not the leader, and RT_E_AGAIN until the term's first entry is committed. */
-RT_NODISCARD rt_err sh_raft_read_begin(
-	struct sh_raft *raft, uint64_t now, struct sh_raft_read *out);
+rt_err sh_raft_read_begin(struct sh_raft *raft, uint64_t now, struct sh_raft_read *out);
 /* Polls a read begun by sh_raft_read_begin. Returns RT_OK if a quorum has confirmed its round,
  * RT_E_AGAIN if not yet, and RT_E_FENCED if leadership was lost. */
-RT_NODISCARD rt_err sh_raft_read_ok(const struct sh_raft *raft, const struct sh_raft_read *read);
+rt_err sh_raft_read_ok(const struct sh_raft *raft, const struct sh_raft_read *read);
 /* Returns true if the leader holds a read lease: a quorum confirmed a heartbeat round that began
  * less than half an election timeout ago. Reads then need no heartbeat round of their own. */
 bool sh_raft_has_lease(const struct sh_raft *raft, uint64_t now);

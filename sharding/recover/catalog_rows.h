@@ -16,7 +16,7 @@
 #include "sharding/recover/meta_log.h"
 #include "sharding/region/region.h"
 
-RT_NODISCARD rt_err sh_catalog_rows_load(
+rt_err sh_catalog_rows_load(
 	struct ps_store *store, const struct ac_registry *registry, struct rt_errinfo *info);
 /* Adds the catalog's unsaved entries to the region's next write. Call it on the thread that owns
  * the meta group. */
@@ -25,7 +25,7 @@ void sh_catalog_rows_save(struct sh_region *region, const struct ac_registry *re
 /* Appends the catalog, from this node's metadata rows and from the meta group's old log, to the new
  * log of a recovery. Also stores a metadata row for each catalog entry that has none. Otherwise,
  * after the next start, a built-in example could serve a type name that a worker has taken over. */
-RT_NODISCARD rt_err sh_catalog_rows_records(
+rt_err sh_catalog_rows_records(
 	struct ps_store *store, struct sh_meta_log *log, struct rt_errinfo *info);
 
 #endif

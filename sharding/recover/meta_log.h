@@ -22,7 +22,7 @@ void sh_meta_log_add(
 void sh_meta_log_add_event(struct sh_meta_log *log, const char *pid, uint64_t seq, const char *name,
 	struct rt_bytes payload);
 /* Passes every record of the meta group's log in the store to `visit`, as ps_store_read does. */
-RT_NODISCARD rt_err sh_meta_log_read(
+rt_err sh_meta_log_read(
 	struct ps_store *store, ps_visit_fn *visit, void *arg, struct rt_errinfo *info);
 
 #endif

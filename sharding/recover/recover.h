@@ -39,8 +39,8 @@ struct sh_recovered {
 /* Recovers the store in one synced batch, so that either everything changes or nothing does. If
  * shards are missing, they start empty when accept_missing is true; otherwise the function returns
  * RT_E_NOTFOUND. Returns RT_E_CORRUPT, with the shard in info, if a replica is damaged. */
-RT_NODISCARD rt_err sh_recover(struct ps_store *store, bool accept_missing,
-	struct sh_recovered *out, struct rt_errinfo *info);
+rt_err sh_recover(struct ps_store *store, bool accept_missing, struct sh_recovered *out,
+	struct rt_errinfo *info);
 struct ps_pid_table;
 struct sh_restored {
 	bool (*is_erased)(void *arg, struct rt_bytes pid); /* see recover_runs.h */
@@ -55,7 +55,7 @@ struct sh_restored {
 	bool precedes_erasure; /* An erasure or a redaction follows the restore point. */
 };
 /* Like sh_recover with accept_missing, for a restored backup. */
-RT_NODISCARD rt_err sh_recover_restored(struct ps_store *store, const struct sh_restored *restored,
+rt_err sh_recover_restored(struct ps_store *store, const struct sh_restored *restored,
 	struct sh_recovered *out, struct rt_errinfo *info);
 
 #endif

@@ -23,7 +23,7 @@ struct sh_meta_source sh_meta_source_of(struct ps_store *store);
 
 /* Appends the records of the tokens, the audit log and the erasures to the meta group's new log.
  * Takes only the newest trail_bytes of the audit log, and no entry that a sweep has removed. */
-RT_NODISCARD rt_err sh_access_records(struct sh_meta_source source, uint64_t trail_bytes,
+rt_err sh_access_records(struct sh_meta_source source, uint64_t trail_bytes,
 	struct sh_meta_log *log, struct rt_errinfo *info);
 
 #endif

@@ -10,16 +10,16 @@
 
 /* Sets *out_ms to the time of the last command at or before offset, or to 0 if there is none. Skips
  * Raft's own entries, which have no usable time, and copied events, which have an old time. */
-RT_NODISCARD rt_err sh_ages_time_of(struct ps_store *store, uint32_t shard, uint64_t offset,
-	uint64_t *out_ms, struct rt_errinfo *info);
+rt_err sh_ages_time_of(struct ps_store *store, uint32_t shard, uint64_t offset, uint64_t *out_ms,
+	struct rt_errinfo *info);
 /* Sets *out_ms to the time of the newest sweep in any shard's log, or to 0 if there is none. */
-RT_NODISCARD rt_err sh_ages_last_sweep(
+rt_err sh_ages_last_sweep(
 	struct ps_store *store, const uint64_t *last, uint64_t *out_ms, struct rt_errinfo *info);
 /* Sets out_offsets[shard] to the lowest offset to which process managers can be rewound safely: the
  * events after it are so recent that the commands they caused are still deduplicated, being among
  * each shard's newest `window` records. last[shard] is the end of the shard's log, or 0 if the log
  * starts empty. */
-RT_NODISCARD rt_err sh_ages_remembered(struct ps_store *store, const uint64_t *last,
-	uint64_t window, uint64_t *out_offsets, struct rt_errinfo *info);
+rt_err sh_ages_remembered(struct ps_store *store, const uint64_t *last, uint64_t window,
+	uint64_t *out_offsets, struct rt_errinfo *info);
 
 #endif

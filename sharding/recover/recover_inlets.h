@@ -17,7 +17,7 @@ enum sh_inlets_change {
 };
 
 /* Adds the timer rows for the inlets' shard to `rows`. last[shard] is the end of each log. */
-RT_NODISCARD rt_err sh_inlets_recover(struct ps_store *store, const uint64_t *last,
-	enum sh_inlets_change change, struct rt_byte_list *rows, struct rt_errinfo *info);
+rt_err sh_inlets_recover(struct ps_store *store, const uint64_t *last, enum sh_inlets_change change,
+	struct rt_byte_list *rows, struct rt_errinfo *info);
 
 #endif

@@ -65,7 +65,7 @@ struct sh_positions {
 };
 
 /* Reads the meta group's log, and computes the position at which each process manager resumes. */
-RT_NODISCARD rt_err sh_positions_read(
+rt_err sh_positions_read(
 	struct ps_store *store, struct sh_positions *positions, struct rt_errinfo *info);
 void sh_positions_done(struct sh_positions *positions);
 

@@ -18,7 +18,7 @@ struct repair {
 	struct repair_record {
 		struct pr_buffer rows;
 		uint32_t count;
-	} * records; /* for each shard, the record that is being built */
+	} *records; /* for each shard, the record that is being built */
 	struct rt_errinfo *info;
 };
 

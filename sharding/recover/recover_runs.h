@@ -40,7 +40,7 @@ struct sh_runs_recovery {
 	struct sh_recovered_runs counts;
 };
 
-RT_NODISCARD rt_err sh_runs_recover(struct sh_runs_recovery *recovery, struct rt_errinfo *info);
+rt_err sh_runs_recover(struct sh_runs_recovery *recovery, struct rt_errinfo *info);
 void sh_runs_recovery_done(struct sh_runs_recovery *recovery);
 
 #endif

@@ -12,8 +12,7 @@
 
 /* Sets *out to the cluster's settings, encoded as a malloc'd metadata row. Takes them from the meta
  * group's log or else from the stored cluster table. */
-RT_NODISCARD rt_err sh_settings_find(
-	struct ps_store *store, struct rt_bytes *out, struct rt_errinfo *info);
+rt_err sh_settings_find(struct ps_store *store, struct rt_bytes *out, struct rt_errinfo *info);
 /* If a recovery or restore has left the old cluster's settings in the store, applies them to those
  * `options` that still have their default values. */
 void sh_settings_apply(struct ps_store *store, struct sh_coordinator_options *options);

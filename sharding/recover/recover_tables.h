@@ -19,7 +19,7 @@
  * `untold`, which may be NULL, lists the aggregate types to which a restore has reapplied an
  * erasure made after the restore point. Projections of those types never learn of the erasure, so
  * they are listed as "not told" until rebuilt. */
-RT_NODISCARD rt_err sh_tables_records(struct ps_store *store, const struct sh_positions *positions,
+rt_err sh_tables_records(struct ps_store *store, const struct sh_positions *positions,
 	const struct ps_pid_table *untold, struct sh_meta_log *log, struct rt_errinfo *info);
 
 #endif

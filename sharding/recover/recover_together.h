@@ -25,7 +25,7 @@ bool sh_torn_is(const struct ps_record *record, const uint64_t *last, uint32_t s
 	struct ps_together *out);
 /* Searches all shards' logs for torn transactions: those that have a record in one shard, but have
  * lost the preceding record in another. last[shard] is the end of each log. */
-RT_NODISCARD rt_err sh_torn_find(
+rt_err sh_torn_find(
 	struct ps_store *store, const uint64_t *last, struct sh_torn *out, struct rt_errinfo *info);
 
 #endif

@@ -108,7 +108,7 @@ struct sh_census {
 	struct sh_census_shard *shards;
 };
 
-RT_NODISCARD rt_err sh_census_take(struct sh_census *census, struct rt_errinfo *info);
+rt_err sh_census_take(struct sh_census *census, struct rt_errinfo *info);
 void sh_census_done(struct sh_census *census);
 
 /* Returns the run for this trigger event. If there is none, adds one if `adds` is set, and
@@ -126,7 +126,7 @@ bool sh_census_is_swept(const struct sh_census *census, uint32_t shard, uint64_t
 /* Passes each decodable record of a shard to `visit`. Stops at corruption, and sets is_damaged. */
 typedef void sh_census_visit_fn(
 	void *arg, uint64_t offset, struct rt_bytes bytes, const struct ps_record *record);
-RT_NODISCARD rt_err sh_census_read(struct sh_census *census, uint32_t shard,
-	sh_census_visit_fn *visit, void *arg, struct rt_errinfo *info);
+rt_err sh_census_read(struct sh_census *census, uint32_t shard, sh_census_visit_fn *visit,
+	void *arg, struct rt_errinfo *info);
 
 #endif

@@ -15,7 +15,6 @@
 #define SHARDING_REGION_PACE_H
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

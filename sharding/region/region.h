@@ -139,7 +139,7 @@ struct sh_region_options {
 	void *arg;
 };
 
-RT_NODISCARD rt_err sh_region_open(
+rt_err sh_region_open(
 	const struct sh_region_options *options, struct sh_region **out, struct rt_errinfo *info);
 /* Frees a region that was stopped with sh_region_stop, or never started. */
 void sh_region_free(struct sh_region *region);

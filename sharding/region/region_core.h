@@ -541,7 +541,7 @@ struct sh_coord {
 	uint64_t count;
 	uint64_t acknowledged_seq; /* of the latest caller's command to the entity "cluster" */
 };
-RT_NODISCARD rt_err sh_coord_open(struct sh_region *region);
+rt_err sh_coord_open(struct sh_region *region);
 void sh_coord_lead(struct sh_group *group);
 void sh_coord_follow(struct sh_group *group);
 void sh_coord_report(struct sh_region *region, uint64_t from, struct rt_bytes report);

@@ -145,7 +145,7 @@ struct report_buffer {
 		Troupe__Cluster__ReplicaReport replica;
 		uint64_t nodes[SH_MEMBERS_MAX], match[SH_MEMBERS_MAX], silent[SH_MEMBERS_MAX];
 		protobuf_c_boolean votes[SH_MEMBERS_MAX];
-	} * entries;
+	} *entries;
 };
 
 /* Reports the committed members. An uncommitted change may never take effect, and a draining node

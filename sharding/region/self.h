@@ -40,21 +40,19 @@ void sh_self_random(char out[SH_ID_CHARS + 1]);
 /* Writes the key to join with to out, and creates the key if necessary. Until the store exists, the
  * key is kept in a file in dir. So a node that is killed while joining retries with the same key,
  * under which it may already be a member. */
-RT_NODISCARD rt_err sh_self_join_key(
-	const char *dir, char out[SH_ID_CHARS + 1], struct rt_errinfo *info);
+rt_err sh_self_join_key(const char *dir, char out[SH_ID_CHARS + 1], struct rt_errinfo *info);
 /* Deletes the file with the join key, once the store exists. Otherwise, if the store were deleted
  * later, the node could rejoin under its old id without the records that it had acknowledged. */
-RT_NODISCARD rt_err sh_self_joined(const char *dir, struct rt_errinfo *info);
+rt_err sh_self_joined(const char *dir, struct rt_errinfo *info);
 /* Reads the metadata row "self", which says which node of which cluster this store belongs to. If
  * there is none, creates the row for node 1 of a new cluster. Increments the incarnation number in
  * the row and, with `is_refilling`, sets SH_SELF_REFILLING. Returns RT_E_CORRUPT if the row is
  * malformed. */
-RT_NODISCARD rt_err sh_self_open(
+rt_err sh_self_open(
 	struct ps_store *store, bool is_refilling, struct sh_self *out, struct rt_errinfo *info);
 /* Reads the cluster's feature level from the newest stored table, or SH_NO_TABLE if there is none.
  * Returns RT_E_VERSION, with both versions in info, if this build does not support that level. */
 #define SH_NO_TABLE UINT32_MAX
-RT_NODISCARD rt_err sh_self_feature_level(
-	struct ps_store *store, uint32_t *out, struct rt_errinfo *info);
+rt_err sh_self_feature_level(struct ps_store *store, uint32_t *out, struct rt_errinfo *info);
 
 #endif

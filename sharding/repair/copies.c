@@ -77,7 +77,7 @@ struct sh_copies {
 		uint64_t node;
 		char stamp[SH_STAMP_MAX + 1];
 		bool is_unsaved;
-	} * peers;
+	} *peers;
 	uint32_t peer_count, peer_cap;
 
 	_Atomic bool is_cut_off;

@@ -26,8 +26,7 @@ struct sh_copies;
 /* Creates node->copies, which detects that a node runs on an old copy of its data. Call it just
  * before sh_refill_open. `progress` is what ps_progress_synced returned before the starting node
  * wrote anything. */
-RT_NODISCARD rt_err sh_copies_open(
-	struct sh_node *node, uint64_t progress, struct rt_errinfo *info);
+rt_err sh_copies_open(struct sh_node *node, uint64_t progress, struct rt_errinfo *info);
 void sh_copies_start(struct sh_copies *copies);
 /* Stops the timer, stores any unsaved changes, and sends the peers a final stamp, which says how
  * far this node's store has come (timelines.h). */

@@ -17,7 +17,7 @@
 /* Checks whether the data directory was copied, and rewrites the marker file that detects this.
  * Sets *out_copied_ms to the time of the last start from a copy, or to 0. In a cluster of several
  * nodes a copy is ignored, because the node can rely on the other replicas. */
-RT_NODISCARD rt_err sh_copy_mark_renew(
+rt_err sh_copy_mark_renew(
 	const char *dir, struct ps_store *store, uint64_t *out_copied_ms, struct rt_errinfo *info);
 
 #endif

@@ -33,12 +33,12 @@ struct sh_refill *sh_refill_new(struct sh_node *node);
 /* If a damaged store is to be replaced, moves it aside, sets the key and incarnation of node->self,
  * and sets *out to the membership data (a Joined message) with which to create the new store.
  * Otherwise sets *out to NULL. The caller frees *out. */
-RT_NODISCARD rt_err sh_refill_set_aside(
+rt_err sh_refill_set_aside(
 	struct sh_node *node, Troupe__Cluster__Joined **out, struct rt_errinfo *info);
 /* Call it once the store is open and node->self is known. */
-RT_NODISCARD rt_err sh_refill_open(struct sh_node *node, struct rt_errinfo *info);
+rt_err sh_refill_open(struct sh_node *node, struct rt_errinfo *info);
 /* Call it once the regions are open. */
-RT_NODISCARD rt_err sh_refill_start(struct sh_node *node, struct rt_errinfo *info);
+rt_err sh_refill_start(struct sh_node *node, struct rt_errinfo *info);
 void sh_refill_stop(struct sh_node *node);
 void sh_refill_free(struct sh_refill *refill);
 
@@ -47,12 +47,12 @@ void sh_refill_free(struct sh_refill *refill);
 const char *sh_refill_request(struct sh_node *node, enum sh_refill_kind kind, const char *why);
 /* Handles a start that has failed with RT_E_CORRUPT. Returns RT_E_CLOSED if the node will restart
  * for a refill. Otherwise logs what the operator can do, and returns RT_E_CORRUPT. */
-RT_NODISCARD rt_err sh_refill_on_damaged_start(struct sh_node *node, struct rt_errinfo *info);
+rt_err sh_refill_on_damaged_start(struct sh_node *node, struct rt_errinfo *info);
 void sh_refill_note_state(struct sh_node *node, const Troupe__Cluster__ClusterState *state);
 
 /* Removes the refill's files from a directory whose store is about to start a new cluster. A store
  * that was moved aside stays, since it may hold the only copy of some records. */
-RT_NODISCARD rt_err sh_refill_cancel(const char *dir, struct rt_errinfo *info);
+rt_err sh_refill_cancel(const char *dir, struct rt_errinfo *info);
 
 /* Returns the reason for the refill, or "" if the node is not being refilled. */
 const char *sh_refill_reason(const struct sh_node *node);

@@ -32,10 +32,10 @@ struct sh_node;
 struct sh_repair *sh_repair_new(struct sh_node *node);
 /* Starts the repair thread. Call it once the store and the peers are open. Returns RT_E_CORRUPT if
  * the store was opened only for repairs. */
-RT_NODISCARD rt_err sh_repair_start(struct sh_node *node, struct rt_errinfo *info);
+rt_err sh_repair_start(struct sh_node *node, struct rt_errinfo *info);
 /* Handles a start that has failed with RT_E_CORRUPT, and waits for the repair. Returns the same
  * codes as sh_refill_on_damaged_start. */
-RT_NODISCARD rt_err sh_repair_on_damaged_start(struct sh_node *node, struct rt_errinfo *info);
+rt_err sh_repair_on_damaged_start(struct sh_node *node, struct rt_errinfo *info);
 /* Call it before the peers are closed. */
 void sh_repair_stop(struct sh_node *node);
 void sh_repair_free(struct sh_repair *repair);

@@ -21,7 +21,7 @@ struct sh_node;
 /* ---- the life cycle, in this order ---- */
 struct sh_scrub *sh_scrub_new(struct sh_node *node);
 /* Call it once the store and the transport are open. */
-RT_NODISCARD rt_err sh_scrub_start(struct sh_scrub *scrub, struct rt_errinfo *info);
+rt_err sh_scrub_start(struct sh_scrub *scrub, struct rt_errinfo *info);
 void sh_scrub_stop(struct sh_scrub *scrub);
 void sh_scrub_free(struct sh_scrub *scrub);
 

@@ -34,7 +34,7 @@ struct sh_cache {
 
 /* Reserves space so that the next `count` pushes, of `bytes` in total, cannot fail. Returns
  * RT_E_NOMEM with the records unchanged. */
-RT_NODISCARD rt_err sh_cache_reserve(struct sh_cache *cache, uint32_t count, size_t bytes);
+rt_err sh_cache_reserve(struct sh_cache *cache, uint32_t count, size_t bytes);
 /* Copies a record into reserved space. index must follow the newest record, unless the cache is
  * empty. */
 void sh_cache_push(struct sh_cache *cache, uint64_t index, struct rt_bytes record);

@@ -49,7 +49,7 @@ uint32_t sh_history_mark_of(struct rt_bytes record);
 
 /* Reads the first record of the term that contains the offset. The caller frees *out. Blocks on the
  * disk. */
-RT_NODISCARD rt_err sh_history_first_record(struct ps_store *store, uint32_t shard, uint64_t offset,
+rt_err sh_history_first_record(struct ps_store *store, uint32_t shard, uint64_t offset,
 	struct rt_bytes *out, struct rt_errinfo *info);
 
 /* One history mark that is to be read from the log. */

@@ -41,7 +41,6 @@ uint8_t *sh_message_encode(uint8_t *at, const struct sh_message *message);
 /* Decodes the first message of the frame, and advances *frame past it. `records` must have space
  * for SH_MESSAGE_RECORDS slices, which will point into the frame; out->records points to that
  * array. Returns RT_E_PROTO if the message is malformed; then discard the rest of the frame. */
-RT_NODISCARD rt_err sh_message_decode(
-	struct rt_bytes *frame, struct sh_message *out, struct rt_bytes *records);
+rt_err sh_message_decode(struct rt_bytes *frame, struct sh_message *out, struct rt_bytes *records);
 
 #endif

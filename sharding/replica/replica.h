@@ -119,18 +119,18 @@ struct sh_replica_options {
  * RT_E_CORRUPT, with the contradiction in info, if these disagree. If a crash interrupted an
  * install, the replica opens empty but keeps term and vote. A removed replica stays removed and
  * inactive. */
-RT_NODISCARD rt_err sh_replica_open(
+rt_err sh_replica_open(
 	const struct sh_replica_options *options, struct sh_replica **out, struct rt_errinfo *info);
 void sh_replica_close(struct sh_replica *replica); /* frees the replica; NULL is a no-op */
 
 /* Starts the replica. A sole voter becomes leader at once, and adds its term's first record to the
  * batch. Any other member waits for a leader. */
-RT_NODISCARD rt_err sh_replica_start(struct sh_replica *replica, uint64_t now_ms);
-RT_NODISCARD rt_err sh_replica_tick(struct sh_replica *replica, uint64_t now_ms);
+rt_err sh_replica_start(struct sh_replica *replica, uint64_t now_ms);
+rt_err sh_replica_tick(struct sh_replica *replica, uint64_t now_ms);
 uint64_t sh_replica_next_timeout(const struct sh_replica *replica);
 /* Handles a message from a peer. Returns RT_E_PROTO, with nothing changed, if the message is
  * invalid. */
-RT_NODISCARD rt_err sh_replica_recv(
+rt_err sh_replica_recv(
 	struct sh_replica *replica, uint64_t now_ms, const struct sh_message *message);
 
 /* Proposes records to Raft: assigns their indexes, from *out_first on, and caches copies for the
@@ -139,13 +139,13 @@ RT_NODISCARD rt_err sh_replica_recv(
  *
  * Returns RT_E_FENCED unless port->lead has reported leadership, and RT_E_AGAIN during a leadership
  * transfer. After any error the caller must remove the records from the batch. */
-RT_NODISCARD rt_err sh_replica_propose(struct sh_replica *replica, const struct rt_bytes *records,
+rt_err sh_replica_propose(struct sh_replica *replica, const struct rt_bytes *records,
 	uint32_t count, uint64_t *out_first);
 /* Proposes a membership change, with the rules and errors of sh_raft_propose_members. The
  * membership entry takes the next log index. */
-RT_NODISCARD rt_err sh_replica_propose_members(
+rt_err sh_replica_propose_members(
 	struct sh_replica *replica, const struct sh_members *members, uint64_t *out_index);
-RT_NODISCARD rt_err sh_replica_transfer(struct sh_replica *replica, uint64_t now_ms, uint64_t node);
+rt_err sh_replica_transfer(struct sh_replica *replica, uint64_t now_ms, uint64_t node);
 /* Sets whether this node lags too much to be made leader (sh_raft_set_behind). */
 void sh_replica_set_behind(struct sh_replica *replica, bool behind);
 /* Sets whether this node, as a follower, wants the leader to tell it promptly when the commit index
@@ -153,31 +153,28 @@ void sh_replica_set_behind(struct sh_replica *replica, bool behind);
 void sh_replica_set_listens(struct sh_replica *replica, bool listens);
 /* Asks `node`, the reported leader, whether this node was removed from the group
  * (sh_raft_ask_removed). */
-RT_NODISCARD rt_err sh_replica_ask_removed(
-	struct sh_replica *replica, uint64_t now_ms, uint64_t node);
+rt_err sh_replica_ask_removed(struct sh_replica *replica, uint64_t now_ms, uint64_t node);
 /* Requests the read index for a linearizable query. After RT_OK, port->readable delivers the index
  * with this ticket, possibly before the call returns. Returns RT_E_FENCED if this node is not the
  * leader, RT_E_AGAIN until the term's first entry is committed and durable, and RT_E_FULL if too
  * many reads wait. */
-RT_NODISCARD rt_err sh_replica_read_index(
-	struct sh_replica *replica, uint64_t now_ms, void *ticket);
+rt_err sh_replica_read_index(struct sh_replica *replica, uint64_t now_ms, void *ticket);
 
 /* Returns the number of the newest write. The owner notes the number when it submits a batch, and
  * passes it to sh_replica_durable once the batch is synced. */
 uint64_t sh_replica_written(const struct sh_replica *replica);
-RT_NODISCARD rt_err sh_replica_durable(
-	struct sh_replica *replica, uint64_t now_ms, uint64_t written);
+rt_err sh_replica_durable(struct sh_replica *replica, uint64_t now_ms, uint64_t written);
 /* Completes a port->read with `count` consecutive records from read->from on, which are borrowed
  * for the call. Pass an error in err if the log could not be read. */
-RT_NODISCARD rt_err sh_replica_read_done(struct sh_replica *replica, uint64_t now_ms, void *ticket,
-	rt_err err, const struct rt_bytes *records, uint32_t count);
+rt_err sh_replica_read_done(struct sh_replica *replica, uint64_t now_ms, void *ticket, rt_err err,
+	const struct rt_bytes *records, uint32_t count);
 /* Ends the replica after a failed write or sync. The replica sends nothing more, and waiting reads
  * complete with RT_E_UNKNOWN. */
 void sh_replica_fail(struct sh_replica *replica);
 
 /* Resets a removed replica so that it can be added to the group again: discards its log, and keeps
  * its term and vote. Returns RT_E_INVAL if the replica is not removed. */
-RT_NODISCARD rt_err sh_replica_reset(struct sh_replica *replica, uint64_t now_ms);
+rt_err sh_replica_reset(struct sh_replica *replica, uint64_t now_ms);
 /* Returns true if the replica was removed from its group, and is therefore inactive. */
 bool sh_replica_removed(const struct sh_replica *replica);
 /* Returns true if this node is the only member, and will become leader without another vote.

@@ -118,7 +118,7 @@ struct sh_replica {
 rt_err sh_replica_end(struct sh_replica *replica);
 /* Acts on the core's outputs until the queue is empty. Returns err, the result of the preceding
  * call into the core, unless the replica ends. */
-RT_NODISCARD rt_err sh_replica_pump(struct sh_replica *replica, rt_err err);
+rt_err sh_replica_pump(struct sh_replica *replica, rt_err err);
 static inline bool sh_replica_inert(const struct sh_replica *replica)
 {
 	return replica->state != SH_REPLICA_RUNS;
@@ -132,37 +132,37 @@ void *sh_replica_read_log(struct sh_replica *replica, uint64_t from, uint64_t up
 /* ---- replica_write.c ---- */
 /* Starts a disk write through the callback replica->port->write. If the write is accepted,
  * increments replica->disk.written, the number of writes started. */
-RT_NODISCARD rt_err sh_replica_write(struct sh_replica *replica, const struct sh_write *write);
-RT_NODISCARD rt_err sh_replica_write_mark(struct sh_replica *replica, const struct sh_mark *mark);
+rt_err sh_replica_write(struct sh_replica *replica, const struct sh_write *write);
+rt_err sh_replica_write_mark(struct sh_replica *replica, const struct sh_mark *mark);
 /* Writes a restart marker for the core's current state. */
-RT_NODISCARD rt_err sh_replica_mark(struct sh_replica *replica);
-RT_NODISCARD rt_err sh_replica_write_hard(struct sh_replica *replica, uint64_t term, uint64_t vote);
+rt_err sh_replica_mark(struct sh_replica *replica);
+rt_err sh_replica_write_hard(struct sh_replica *replica, uint64_t term, uint64_t vote);
 /* Writes to disk the entries that the Raft state machine has appended to its log. */
-RT_NODISCARD rt_err sh_replica_append(struct sh_replica *replica, const struct sh_out *out);
+rt_err sh_replica_append(struct sh_replica *replica, const struct sh_out *out);
 /* Tells the core which entries are durable. */
-RT_NODISCARD rt_err sh_replica_stored(struct sh_replica *replica);
+rt_err sh_replica_stored(struct sh_replica *replica);
 
 /* ---- restore.c ---- */
 /* Initialises an empty Raft core with the initial members. From `old` it keeps only the settings,
  * term, vote and vote_floor (the last entry of a discarded log, which still counts when the node
  * votes). */
-RT_NODISCARD rt_err sh_replica_blank(struct sh_replica *replica, const struct sh_raft *old);
+rt_err sh_replica_blank(struct sh_replica *replica, const struct sh_raft *old);
 /* Frees the replica's transient memory: held-back messages, installs and the cache. */
 void sh_replica_forget(struct sh_replica *replica);
 /* Deletes the log, and writes a restart marker for an empty log. */
-RT_NODISCARD rt_err sh_replica_wipe(struct sh_replica *replica);
+rt_err sh_replica_wipe(struct sh_replica *replica);
 
 /* ---- sender.c ---- */
-RT_NODISCARD rt_err sh_sender_send(struct sh_replica *replica, const struct sh_raft_message *head);
+rt_err sh_sender_send(struct sh_replica *replica, const struct sh_raft_message *head);
 /* Sends a FETCH or CHUNK, which bypass the core. While term and vote are not durable the message is
  * dropped, as if the network had lost it. */
 void sh_sender_send_now(struct sh_replica *replica, const struct sh_message *message);
 /* Sends the parked messages whose term and vote have become durable. */
 void sh_sender_unpark(struct sh_replica *replica);
 /* Resumes sending to the peers that were paused because their records were not in memory. */
-RT_NODISCARD rt_err sh_sender_resume(struct sh_replica *replica);
+rt_err sh_sender_resume(struct sh_replica *replica);
 /* Completes a read for a lagging peer. Returns RT_E_NOTFOUND if no such read has this ticket. */
-RT_NODISCARD rt_err sh_sender_read_done(struct sh_replica *replica, const void *ticket, rt_err err,
+rt_err sh_sender_read_done(struct sh_replica *replica, const void *ticket, rt_err err,
 	const struct rt_bytes *records, uint32_t count);
 /* Frees the records that were read for lagging peers, after this node has stopped leading. */
 void sh_sender_follow(struct sh_replica *replica);
@@ -172,15 +172,15 @@ uint64_t sh_sender_memory(const struct sh_replica *replica);
 /* ---- install.c ---- */
 /* Starts a snapshot install from the node `source`. If an install is in progress, it keeps its
  * records and fetches the rest from `source`. */
-RT_NODISCARD rt_err sh_install_begin(struct sh_replica *replica, uint64_t source);
-RT_NODISCARD rt_err sh_install_durable(struct sh_replica *replica);
+rt_err sh_install_begin(struct sh_replica *replica, uint64_t source);
+rt_err sh_install_durable(struct sh_replica *replica);
 void sh_install_tick(struct sh_replica *replica);
 uint64_t sh_install_next_timeout(const struct sh_replica *replica);
-RT_NODISCARD rt_err sh_install_chunk(struct sh_replica *replica, const struct sh_message *message);
+rt_err sh_install_chunk(struct sh_replica *replica, const struct sh_message *message);
 void sh_install_fetch(struct sh_replica *replica, const struct sh_raft_message *fetch);
 /* Completes a read of the log that was started for a snapshot install. `ticket` identifies the read
  * (struct sh_replica_read). Returns RT_E_NOTFOUND if no such read has this ticket. */
-RT_NODISCARD rt_err sh_install_read_done(struct sh_replica *replica, const void *ticket, rt_err err,
+rt_err sh_install_read_done(struct sh_replica *replica, const void *ticket, rt_err err,
 	const struct rt_bytes *records, uint32_t count);
 /* Returns true if a peer is fetching the shard from this node, or was told to. The log must not be
  * compacted meanwhile. */
@@ -189,8 +189,8 @@ void sh_install_free(struct sh_replica *replica);
 uint64_t sh_install_memory(const struct sh_replica *replica);
 
 /* ---- read_index.c ---- */
-RT_NODISCARD rt_err sh_reads_add(struct sh_replica *replica, void *ticket);
-RT_NODISCARD rt_err sh_reads_advance(struct sh_replica *replica);
+rt_err sh_reads_add(struct sh_replica *replica, void *ticket);
+rt_err sh_reads_advance(struct sh_replica *replica);
 /* Completes all waiting reads with the code err. */
 void sh_reads_end(struct sh_replica *replica, rt_err err);
 

@@ -55,22 +55,21 @@ struct sh_mark {
 struct rt_bytes sh_mark_hard_key(uint32_t shard, uint8_t out[SH_KEY_BYTES]);
 struct rt_bytes sh_mark_key(uint32_t shard, uint8_t out[SH_KEY_BYTES]);
 void sh_mark_hard_encode(uint64_t term, uint64_t vote, uint8_t out[SH_HARD_BYTES]);
-RT_NODISCARD rt_err sh_mark_hard_decode(
-	struct rt_bytes bytes, uint64_t *out_term, uint64_t *out_vote);
+rt_err sh_mark_hard_decode(struct rt_bytes bytes, uint64_t *out_term, uint64_t *out_vote);
 
 /* Fills *out with a restart marker in state NORMAL that describes the Raft core's log up to index
  * `mark`. *out borrows the core's lists of terms (`runs`) and of membership changes (`sets`). */
 void sh_mark_of(const struct sh_raft *raft, uint64_t mark, struct sh_mark *out);
 /* Encodes the marker into a malloc'd buffer, which the caller frees. */
-RT_NODISCARD rt_err sh_mark_encode(const struct sh_mark *mark, struct rt_bytes *out);
-RT_NODISCARD rt_err sh_mark_decode(struct rt_bytes bytes, struct sh_mark *out);
+rt_err sh_mark_encode(const struct sh_mark *mark, struct rt_bytes *out);
+rt_err sh_mark_decode(struct rt_bytes bytes, struct sh_mark *out);
 /* Encodes a copy of the stored marker `row` which says that the replica may have lost votes and
  * entries (amnesia), so that it does not vote until it has caught up (raft.h). `row` is empty if
  * the replica has no marker. */
-RT_NODISCARD rt_err sh_mark_with_amnesia(struct rt_bytes row, struct rt_bytes *out);
+rt_err sh_mark_with_amnesia(struct rt_bytes row, struct rt_bytes *out);
 /* Durably marks all replicas of the store as having lost data (sh_mark_with_amnesia). The store's
  * writer must not be running yet. */
-RT_NODISCARD rt_err sh_mark_store_amnesia(struct ps_store *store, struct rt_errinfo *info);
+rt_err sh_mark_store_amnesia(struct ps_store *store, struct rt_errinfo *info);
 /* Returns the Raft term of the entry at `index`. If the restart marker does not cover that index,
  * returns the term at the nearest index that it covers. */
 uint64_t sh_mark_term_at(const struct sh_mark *mark, uint64_t index);

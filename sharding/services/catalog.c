@@ -60,7 +60,7 @@ struct catalog_job {
 	struct catalog_verdict {
 		bool passed;
 		const struct ac_release *against;
-	} * verdicts;
+	} *verdicts;
 	/* the job's place in the queue that limits concurrent release checks; held from its first
 	 * check until the job ends */
 	struct sh_check_ticket ticket;

@@ -43,8 +43,7 @@ void sh_check_queue_done(struct sh_check_queue *queue);
 /* Asks for permission to run a check. Returns RT_OK if the check may run now; the caller must then
  * call sh_check_queue_leave. Returns RT_E_AGAIN if the ticket was queued; its `retry` may run at
  * once on another thread. Returns RT_E_FULL if too many tickets wait. */
-RT_NODISCARD rt_err sh_check_queue_enter(
-	struct sh_check_queue *queue, struct sh_check_ticket *ticket);
+rt_err sh_check_queue_enter(struct sh_check_queue *queue, struct sh_check_ticket *ticket);
 /* Ends the check that `ticket` was allowed to run: removes the ticket from the queue, and calls
  * `retry` of every waiting ticket. Does nothing if the ticket's check is not running. */
 void sh_check_queue_leave(struct sh_check_queue *queue, struct sh_check_ticket *ticket);

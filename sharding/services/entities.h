@@ -18,7 +18,7 @@ struct sh_entities_request {
 };
 
 /* Parses the JSON payload. Returns RT_E_INVAL if it is invalid; info then names the field. */
-RT_NODISCARD rt_err sh_entities_read(
+rt_err sh_entities_read(
 	struct rt_bytes payload, struct sh_entities_request *out, struct rt_errinfo *info);
 /* Responds to an admitted call of KIND_ENTITIES. */
 void sh_node_answer_entities(struct sh_node *node, struct ac_call *call);

@@ -10,8 +10,6 @@
 #ifndef SHARDING_TRANSPORT_COMPRESS_H
 #define SHARDING_TRANSPORT_COMPRESS_H
 
-#include <stdbool.h>
-
 #include "runtime/base/bytes.h"
 
 #define SH_COMPRESS_RATIO_MAX 256u

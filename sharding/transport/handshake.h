@@ -71,10 +71,10 @@ bool sh_identity_valid(const struct sh_identity *who);
 size_t sh_handshake_encode(const struct sh_handshake *handshake, uint8_t out[SH_HANDSHAKE_MAX]);
 /* Reads the total size of a handshake from its first SH_HANDSHAKE_HEAD bytes. Returns RT_E_PROTO if
  * the bytes do not begin a handshake. */
-RT_NODISCARD rt_err sh_handshake_size(const uint8_t *head, size_t *out);
+rt_err sh_handshake_size(const uint8_t *head, size_t *out);
 /* Decodes a complete handshake. Returns RT_E_PROTO if it is malformed. Returns RT_E_VERSION for a
  * hello whose versions this build does not support; out then has those versions and, where
  * readable, the node, cluster and URLs. */
-RT_NODISCARD rt_err sh_handshake_decode(struct rt_bytes whole, struct sh_handshake *out);
+rt_err sh_handshake_decode(struct rt_bytes whole, struct sh_handshake *out);
 
 #endif

@@ -8,7 +8,6 @@
 #ifndef SHARDING_TRANSPORT_SOCKET_H
 #define SHARDING_TRANSPORT_SOCKET_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/socket.h>
 
@@ -38,7 +37,7 @@ bool sh_socket_probe(const char *url, char *why, size_t capacity);
 int sh_socket_dial(const struct sh_address *place);
 /* Listens at the URL, and sets *out to the socket. Writes the URL with the actual port to `bound`,
  * a buffer of `capacity` bytes. Returns RT_E_IO, with the URL and the cause in info. */
-RT_NODISCARD rt_err sh_socket_listen(
+rt_err sh_socket_listen(
 	const char *url, char *bound, size_t capacity, int *out, struct rt_errinfo *info);
 /* Removes the socket file of an ipc:// URL; does nothing for other URLs. Call it after closing the
  * listening socket. */

@@ -135,8 +135,8 @@ struct sh_transport_options {
 
 /* Opens the transport and starts listening. Returns RT_E_IO, with the URL and the cause in info, if
  * it cannot listen. */
-RT_NODISCARD rt_err sh_transport_open(const struct sh_transport_options *options,
-	struct sh_transport **out, struct rt_errinfo *info);
+rt_err sh_transport_open(const struct sh_transport_options *options, struct sh_transport **out,
+	struct rt_errinfo *info);
 /* Closes the transport; NULL is a no-op. Calls port->changed for each node that was up. No callback
  * runs after the function has returned. */
 void sh_transport_close(struct sh_transport *transport);
@@ -151,16 +151,15 @@ const char *sh_transport_url(const struct sh_transport *transport);
  *
  * Returns RT_E_INVAL for this node's own id or a URL over 255 bytes, and RT_E_NOMEM if memory is
  * short or too many nodes are known. */
-RT_NODISCARD rt_err sh_transport_peer(
-	struct sh_transport *transport, uint64_t node, const char *url);
+rt_err sh_transport_peer(struct sh_transport *transport, uint64_t node, const char *url);
 /* Sends a copy of the frame to a node. Returns RT_E_CLOSED if the lane is not connected, RT_E_FULL
  * if its queue is full, RT_E_INVAL for an empty frame, and RT_E_TOOLARGE for an oversized frame.
  * After an error nothing was sent. */
-RT_NODISCARD rt_err sh_transport_send(
+rt_err sh_transport_send(
 	struct sh_transport *transport, uint64_t node, enum sh_lane lane, struct rt_bytes frame);
 /* Like sh_transport_send, but compresses the frame on the calling thread, if that makes it smaller
  * and the peer supports compression. The peer's callback gets the original frame. */
-RT_NODISCARD rt_err sh_transport_send_compressed(
+rt_err sh_transport_send_compressed(
 	struct sh_transport *transport, uint64_t node, enum sh_lane lane, struct rt_bytes frame);
 bool sh_transport_up(const struct sh_transport *transport, uint64_t node);
 /* Returns true if the last handshake with the node ended in a refusal by either side, or if the

@@ -265,8 +265,8 @@ void sh_intake_step(struct sh_transport *transport, uint64_t now);
 /* Continues to read a handshake into a buffer of SH_HANDSHAKE_MAX bytes. Returns RT_E_AGAIN while
  * it is incomplete, and RT_E_IO, with the reason in *why, if the connection ended. Otherwise
  * returns the result of sh_handshake_decode, and clears an identity that is not proven. */
-RT_NODISCARD rt_err sh_auth_recv(struct sh_watch *watch, uint8_t *buffer, size_t *have,
-	struct sh_handshake *out, const char **why);
+rt_err sh_auth_recv(struct sh_watch *watch, uint8_t *buffer, size_t *have, struct sh_handshake *out,
+	const char **why);
 /* Returns the identity that this node sends to the remote node in a hello or welcome. */
 struct sh_identity sh_auth_self(const struct sh_remote *remote);
 /* Signs and sends a handshake. Returns false unless one write sent all of it. A new connection
@@ -285,7 +285,7 @@ bool sh_auth_welcome(const struct sh_remote *remote, const struct sh_handshake *
 void sh_auth_duplicate(const struct sh_inbound *old, const struct sh_handshake *hello, char *why);
 
 /* ---- transport_send.c ---- */
-RT_NODISCARD rt_err sh_outbound_send(
+rt_err sh_outbound_send(
 	struct sh_outbound *outbound, struct rt_bytes frame, bool compress, uint64_t limit_bytes);
 void sh_outbound_ping(struct sh_outbound *outbound);
 /* Continues writing once the socket is writable again. */

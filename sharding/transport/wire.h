@@ -5,7 +5,6 @@
 #ifndef SHARDING_TRANSPORT_WIRE_H
 #define SHARDING_TRANSPORT_WIRE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "runtime/base/bytes.h"

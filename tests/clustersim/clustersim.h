@@ -39,8 +39,8 @@
 #define CS_ATTEMPTS 64u
 #define CS_NEVER    UINT64_MAX
 
-#define CS_MS(n) ((uint64_t)(n)*UINT64_C(1000))
-#define CS_S(n)  ((uint64_t)(n)*UINT64_C(1000000))
+#define CS_MS(n) ((uint64_t)(n) * UINT64_C(1000))
+#define CS_S(n)  ((uint64_t)(n) * UINT64_C(1000000))
 
 /* ---- what is counted ---- */
 #define CS_STATS(X)      \
@@ -660,7 +660,7 @@ void cs_trace_line(struct cs *cs, const char *format, ...) RT_PRINTF(2, 3);
 			cs_trace_line((cs), __VA_ARGS__); \
 		}                                         \
 	} while (0)
-RT_NORETURN void cs_fail(struct cs *cs, const char *format, ...) RT_PRINTF(2, 3);
+[[noreturn]] void cs_fail(struct cs *cs, const char *format, ...) RT_PRINTF(2, 3);
 #define CS_CHECK(cs, cond, ...)                     \
 	do {                                        \
 		if (__builtin_expect(!(cond), 0)) { \

@@ -5,6 +5,7 @@
  */
 #include <errno.h>
 #include <malloc.h>
+#include <stdckdint.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
@@ -104,7 +105,7 @@ int posix_memalign(void **out, size_t alignment, size_t size)
 void *calloc(size_t count, size_t size)
 {
 	size_t bytes;
-	void *block = allocate(__builtin_mul_overflow(count, size, &bytes) ? SIZE_MAX : bytes, 1);
+	void *block = allocate(ckd_mul(&bytes, count, size) ? SIZE_MAX : bytes, 1);
 	return block == NULL ? NULL : memset(block, 0, bytes);
 }
 

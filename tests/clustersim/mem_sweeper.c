@@ -13,7 +13,7 @@ struct ps_sweep_window {
 	struct mem_edit {
 		uint64_t offset;
 		struct mem_record *record;
-	} * edits;
+	} *edits;
 	size_t count, cap;
 };
 

@@ -9,10 +9,10 @@
 struct moments_graph {
 	struct moments_node {
 		uint32_t first_edge, waits_for;
-	} * nodes;
+	} *nodes;
 	struct moments_edge {
 		uint32_t to, next;
-	} * edges; /* [0] ends a list */
+	} *edges; /* [0] ends a list */
 	uint32_t edge_count;
 };
 

@@ -111,7 +111,7 @@ struct cs_run {
 	struct cs_slot slots[CS_SLOTS];
 	struct cs_history {
 		uint64_t hash, parent;
-	} * histories;
+	} *histories;
 	uint32_t history_count, history_cap;
 	uint64_t fixed; /* the longest history on which an effect rests */
 	/* What some execution has reached, or some caller has asked for. */

@@ -31,7 +31,7 @@ struct cs_tally {
 		uint64_t seq, offset;
 		int64_t balance;
 		bool deleted;
-	} * steps;
+	} *steps;
 	size_t count, cap;
 	uint64_t last_ms; /* time of its last event that is not a carry */
 	uint64_t cut;     /* its records below this offset may go */
@@ -51,7 +51,7 @@ struct cs_sweeps {
 		uint64_t seq;
 		int64_t balance;
 		bool found, answered;
-	} * reads;
+	} *reads;
 	size_t read_count, read_cap;
 	size_t reads_checked; /* the earlier ones were asked before a disaster */
 	uint32_t asking;      /* calls without a response */

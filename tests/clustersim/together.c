@@ -107,7 +107,7 @@ static void together_choose_read(struct cs *cs, struct cs_request *request)
 	const struct cs_together *together = cs->together;
 	const struct cs_request *recent =
 		&together->requests[together->callers[cs_below(cs, together->caller_count)]
-					    .request];
+				.request];
 	const uint32_t ledger = recent->count > 0
 					? recent->parts[cs_below(cs, recent->count)].ledger
 					: together_any(cs, cs_below(cs, CS_LEDGER_TYPES));

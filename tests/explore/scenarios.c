@@ -1,10 +1,7 @@
 /* Where the searches start and what may happen in them. A log is written as in world.h. */
 #include "tests/explore/scenarios.h"
 
-#define VOTERS3                 \
-	{                       \
-		{1, 2, 3}, 3, 7 \
-	}
+#define VOTERS3 {{1, 2, 3}, 3, 7}
 
 const struct ex_scenario ex_scenarios[] = {
 	{.name = "election",

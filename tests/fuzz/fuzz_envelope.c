@@ -12,7 +12,7 @@
 /* A message of at most PR_FIELDS_MAX fields and PR_FRAME_MAX bytes: the bytes themselves (eight for
  * each byte of packed numbers), and for each field its struct, its pointer twice over while the
  * array grows, and protobuf-c's own note of it. */
-#define MEMORY_MAX(size) ((size)*10 + (size_t)PR_FIELDS_MAX * 512)
+#define MEMORY_MAX(size) ((size) * 10 + (size_t)PR_FIELDS_MAX * 512)
 
 static size_t used;
 

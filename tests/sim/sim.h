@@ -289,8 +289,8 @@ struct sim {
 	struct seeds_trace *trace;
 };
 
-#define SIM_MS(n) ((uint64_t)(n)*UINT64_C(1000))
-#define SIM_S(n)  ((uint64_t)(n)*UINT64_C(1000000))
+#define SIM_MS(n) ((uint64_t)(n) * UINT64_C(1000))
+#define SIM_S(n)  ((uint64_t)(n) * UINT64_C(1000000))
 
 static inline uint32_t sim_below(struct sim *sim, uint64_t bound)
 {
@@ -397,14 +397,14 @@ void sim_trace_line(struct sim *sim, const char *format, ...) RT_PRINTF(2, 3);
 		}                                           \
 	} while (0)
 void sim_trace_message(struct sim *sim, const char *what, const struct sh_message *message);
-RT_NORETURN void sim_fail(struct sim *sim, const char *format, ...) RT_PRINTF(2, 3);
+[[noreturn]] void sim_fail(struct sim *sim, const char *format, ...) RT_PRINTF(2, 3);
 #define SIM_CHECK(r, cond, ...)                               \
 	do {                                                  \
 		if (__builtin_expect(!(cond), 0)) {           \
 			sim_fail_at((r), #cond, __VA_ARGS__); \
 		}                                             \
 	} while (0)
-RT_NORETURN void sim_fail_at(const struct sim_replica *r, const char *cond, const char *format, ...)
-	RT_PRINTF(3, 4);
+[[noreturn]] void sim_fail_at(
+	const struct sim_replica *r, const char *cond, const char *format, ...) RT_PRINTF(3, 4);
 
 #endif

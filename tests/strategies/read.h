@@ -2,7 +2,6 @@
 #ifndef TESTS_STRATEGIES_READ_H
 #define TESTS_STRATEGIES_READ_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct read_options {

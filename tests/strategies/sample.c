@@ -144,11 +144,14 @@ static bool never(const struct troupe_view_event *event, struct troupe_tx *tx)
 	return troupe_tx_fail(tx, "%s is not liked", event->id);
 }
 
-#define VIEW(called, how)                                                                 \
-	{                                                                                 \
-		.name = (called), .version = 1, .types = types, .on_poison = TROUPE_STOP, \
-		.tables = tables, .queries = questions, .project = (how)                  \
-	}
+#define VIEW(called, how)                 \
+	{.name = (called),                \
+		.version = 1,             \
+		.types = types,           \
+		.on_poison = TROUPE_STOP, \
+		.tables = tables,         \
+		.queries = questions,     \
+		.project = (how)}
 static const struct troupe_projection views[] = {VIEW("model", chain), VIEW("m1", count),
 	VIEW("m2", count), VIEW("m3", count), VIEW("m4", count), VIEW("m5", count),
 	VIEW("m6", count), VIEW("m7", count), VIEW("m8", count), VIEW("slow", slowly),

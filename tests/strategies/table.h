@@ -8,7 +8,6 @@
 #ifndef TESTS_STRATEGIES_TABLE_H
 #define TESTS_STRATEGIES_TABLE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

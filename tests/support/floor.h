@@ -10,8 +10,7 @@
 /* Moves the floor to upto, or as far as may be, and writes it. *out_floor: the log may lack its front
  * up to here once that is durable; 0: nothing of it. RT_E_AGAIN: takes part in nothing, or is being
  * installed. */
-RT_NODISCARD static inline rt_err floor_move(
-	struct sh_replica *replica, uint64_t upto, uint64_t *out_floor)
+static inline rt_err floor_move(struct sh_replica *replica, uint64_t upto, uint64_t *out_floor)
 {
 	if (replica->state == SH_REPLICA_ENDED) {
 		return RT_E_CLOSED;

@@ -22,7 +22,7 @@ static char dir[64];
 static pid_t server;
 static const char *user; /* who runs it: the server refuses to be root */
 
-static _Noreturn void stop_with(const char *what)
+[[noreturn]] static void stop_with(const char *what)
 {
 	fprintf(stderr, "PostgreSQL for the test: %s\n", what);
 	exit(1);

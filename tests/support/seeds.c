@@ -119,7 +119,7 @@ static void dump(const struct seeds_trace *trace, uint64_t us, FILE *out)
 	free(text);
 }
 
-RT_NORETURN void seeds_failed(struct seeds_trace *trace, uint64_t seed, const char *shape,
+[[noreturn]] void seeds_failed(struct seeds_trace *trace, uint64_t seed, const char *shape,
 	uint64_t now_us, const char *text)
 {
 	snprintf(trace->failure, sizeof(trace->failure), "seed %" PRIu64 " (%s) at %.6f: %s", seed,

@@ -21,7 +21,6 @@
 #define TESTS_SUPPORT_SEEDS_H
 
 #include <stdarg.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -30,7 +29,7 @@
 
 #define SEEDS_RING     (8u * 1024u * 1024u)
 #define SEEDS_STATS    80u
-#define SEEDS_US(n)    ((uint64_t)(n)*UINT64_C(1000000))
+#define SEEDS_US(n)    ((uint64_t)(n) * UINT64_C(1000000))
 #define SEEDS_EXIT_BAD 3
 
 struct seeds_trace {
@@ -59,7 +58,7 @@ int seeds_main(int argc, char **argv, const struct seeds_program *program);
 void seeds_line(struct seeds_trace *trace, uint64_t now_us, const char *format, va_list args)
 	RT_PRINTF(3, 0);
 /* The seed failed; ends the process. */
-RT_NORETURN void seeds_failed(struct seeds_trace *trace, uint64_t seed, const char *shape,
+[[noreturn]] void seeds_failed(struct seeds_trace *trace, uint64_t seed, const char *shape,
 	uint64_t now_us, const char *text);
 
 #endif

@@ -16,8 +16,6 @@
 #ifndef ACTORS_CONSUMER_FEED_CAUSES_H
 #define ACTORS_CONSUMER_FEED_CAUSES_H
 
-#include <stdbool.h>
-
 #include "proto/shard_offsets.h"
 
 #define AC_CAUSE_WAIT_MS   5000u /* default time to wait for a cause that does not exist */

@@ -54,7 +54,7 @@ rt_err ac_projection_event_read(struct ac_codec *codec, const struct ac_projecti
 	struct troupe_event read = {0};
 	codec->id = rt_bytes_str(event->id);
 	rt_err err = ac_event_is_notice(stored.manifest) ? RT_OK
-		     : type == NULL                      ? RT_E_VERSION
+		     : type == NULL ? RT_E_VERSION
 				    : ac_codec_read(codec, type, &stored, &read, info);
 	*out = (struct troupe_view_event){.type = event->type,
 		.id = event->id,

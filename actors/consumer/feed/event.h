@@ -21,9 +21,8 @@ bool ac_projection_event_is(
 /* Decodes the event into *out. On an error *out is still filled, but its message is NULL. Returns
  * RT_E_VERSION if the event's version is newer than this program knows, or its aggregate type is
  * not loaded here. */
-RT_NODISCARD rt_err ac_projection_event_read(struct ac_codec *codec,
-	const struct ac_projection_event *event, struct troupe_view_event *out,
-	struct rt_errinfo *info);
+rt_err ac_projection_event_read(struct ac_codec *codec, const struct ac_projection_event *event,
+	struct troupe_view_event *out, struct rt_errinfo *info);
 
 /* Returns true if the NULL-terminated list `types`, which may be NULL, contains `notice`. `notice`
  * is TROUPE_DELETED or TROUPE_CHANGED. */

@@ -61,8 +61,7 @@ struct ac_projection_page {
 /* Parses `bytes` into the page, which takes ownership of them. They must be malloc'd, with space
  * for one more byte after `size`. A zeroed struct is a valid empty page. Returns RT_E_PROTO if the
  * bytes are malformed, which leaves the page empty, or RT_E_NOMEM. */
-RT_NODISCARD rt_err ac_projection_page_read(
-	struct ac_projection_page *page, uint8_t *bytes, size_t size);
+rt_err ac_projection_page_read(struct ac_projection_page *page, uint8_t *bytes, size_t size);
 /* Returns false if some event's shard number is shard_count or higher. */
 bool ac_projection_page_fits(const struct ac_projection_page *page, uint32_t shard_count);
 void ac_projection_page_done(struct ac_projection_page *page);

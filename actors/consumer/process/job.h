@@ -123,12 +123,11 @@ bool ac_job_command_is_decided(const struct pr_call *cmd, uint32_t code);
 /* Runs the process manager's react function for an event. *job is NULL or a job that was created
  * earlier; if it is NULL and react sends a command, a job is created. Returns an error, and queues
  * no command, if the event cannot be decoded or react breaks a rule. */
-RT_NODISCARD rt_err ac_job_react(struct ac_jobs *jobs, const struct ac_projection_event *event,
+rt_err ac_job_react(struct ac_jobs *jobs, const struct ac_projection_event *event,
 	struct ac_job **job, struct rt_errinfo *info);
 /* Calls the process manager's outcome function for the finished commands, in order of their
  * numbers, up to the first unfinished one. The job is complete when it has no commands left.
  * Returns errors as ac_job_react does. */
-RT_NODISCARD rt_err ac_job_deliver_outcomes(
-	struct ac_jobs *jobs, struct ac_job *job, struct rt_errinfo *info);
+rt_err ac_job_deliver_outcomes(struct ac_jobs *jobs, struct ac_job *job, struct rt_errinfo *info);
 
 #endif

@@ -96,8 +96,7 @@ enum ac_projection_result ac_projection_apply_commit(struct ac_projection_apply 
 void ac_projection_apply_rollback(struct ac_projection_apply *apply);
 /* Sets apply->parked and apply->has_skipped from what the view's database has stored. No
  * transaction may be open. */
-RT_NODISCARD rt_err ac_projection_apply_count_parked(
-	struct ac_projection_apply *apply, struct rt_errinfo *info);
+rt_err ac_projection_apply_count_parked(struct ac_projection_apply *apply, struct rt_errinfo *info);
 /* Forgets all failed attempts and which events were given up, so that every event is tried
  * afresh. */
 void ac_projection_apply_clear_failures(struct ac_projection_apply *apply);
@@ -107,7 +106,7 @@ bool ac_projection_apply_skip(struct ac_projection_apply *apply);
 /* Applies one event in the open transaction, outside the order of the feed; this retries a parked
  * event. Returns RT_OK, RT_E_INVAL if the event failed and its changes were undone, or another
  * error if the database failed. */
-RT_NODISCARD rt_err ac_projection_apply_one(
+rt_err ac_projection_apply_one(
 	struct ac_projection_apply *apply, const struct ac_projection_event *event);
 /* Builds the row that the view stores for a parked (dead-lettered) event. The result borrows
  * `event` and `error`. */

@@ -28,16 +28,14 @@ struct ac_projection_action {
 };
 /* Executes the verb and appends its JSON result to action->out. Returns RT_E_NOTFOUND for an
  * unknown verb; projections.h lists the other errors. `info` must not be NULL. */
-RT_NODISCARD rt_err ac_projection_action_run(
-	struct ac_projection_action *action, struct rt_errinfo *info);
+rt_err ac_projection_action_run(struct ac_projection_action *action, struct rt_errinfo *info);
 
 /* These list, drop and retry parked events (redrive.c). They run on the runner's thread while its
  * view is open. */
-RT_NODISCARD rt_err ac_projection_verb_parked(
+rt_err ac_projection_verb_parked(
 	const struct ac_projection_action *action, struct rt_errinfo *info);
-RT_NODISCARD rt_err ac_projection_verb_drop(
-	const struct ac_projection_action *action, struct rt_errinfo *info);
-RT_NODISCARD rt_err ac_projection_verb_redrive(
+rt_err ac_projection_verb_drop(const struct ac_projection_action *action, struct rt_errinfo *info);
+rt_err ac_projection_verb_redrive(
 	const struct ac_projection_action *action, struct rt_errinfo *info);
 
 /* Appends the projection's full status as a JSON object. Reads the feed through `source` to measure

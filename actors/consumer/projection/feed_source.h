@@ -39,7 +39,7 @@ enum ac_projection_lane {
 /* Opens a client for the nodes at `url`. `lock` and `wakeup` belong to the owner; `wakeup` is
  * signalled when a response has arrived. Both may be NULL if the source only makes blocking
  * reads. */
-RT_NODISCARD rt_err ac_projection_source_open(const char *url, uv_mutex_t *lock, uv_cond_t *wakeup,
+rt_err ac_projection_source_open(const char *url, uv_mutex_t *lock, uv_cond_t *wakeup,
 	struct ac_projection_source **out, struct rt_errinfo *info);
 /* Closes the client and frees the source. Call it without the owner's lock. */
 void ac_projection_source_close(struct ac_projection_source *source);
@@ -82,32 +82,32 @@ int ac_projection_source_read(struct ac_projection_source *source,
 	const struct ac_projection_feed_request *ask, struct troupe_answer *out);
 /* Reads one page into *page, blocking. Returns RT_E_UNAVAILABLE if the feed did not respond with a
  * page, RT_E_NOMEM, or RT_E_PROTO if the page is malformed. */
-RT_NODISCARD rt_err ac_projection_source_fetch(struct ac_projection_source *source,
+rt_err ac_projection_source_fetch(struct ac_projection_source *source,
 	const struct ac_projection_feed_request *ask, struct ac_projection_page *page,
 	struct rt_errinfo *info);
 /* Asks the feed whether the request's position is part of the feed's history, rather than from
  * another cluster or from before a restore, and stores the result in *out. Returns RT_E_UNAVAILABLE
  * if the feed cannot tell now. Blocks. */
-RT_NODISCARD rt_err ac_projection_source_has(struct ac_projection_source *source,
+rt_err ac_projection_source_has(struct ac_projection_source *source,
 	const struct ac_projection_feed_request *position, bool *out, struct rt_errinfo *info);
 /* Sends the feed request `ask`, blocks until the page arrives, and parses the position at which
  * that page ends into `offsets` and `marks`. `marks` may be NULL. */
-RT_NODISCARD rt_err ac_projection_source_position(struct ac_projection_source *source,
+rt_err ac_projection_source_position(struct ac_projection_source *source,
 	const struct ac_projection_feed_request *ask, uint64_t *offsets, uint32_t *marks,
 	struct rt_errinfo *info);
 /* Fetches the position of the feed's current end into offsets[0..shard_count). It is the end of the
  * node's own replicas, so that a status needs no leader. Blocks. */
-RT_NODISCARD rt_err ac_projection_source_end(struct ac_projection_source *source,
-	uint32_t shard_count, uint64_t *offsets, struct rt_errinfo *info);
+rt_err ac_projection_source_end(struct ac_projection_source *source, uint32_t shard_count,
+	uint64_t *offsets, struct rt_errinfo *info);
 /* Returns the position of the feed's current end as a malloc'd array of offsets. Returns NULL if
  * the feed cannot be reached or shard_count is 0. Blocks. */
 uint64_t *ac_projection_source_head(
 	struct ac_projection_source *source, uint32_t shard_count, struct rt_errinfo *info);
 /* Fetches the cluster's id into `out`; it is "" if the node is too old to report one. Blocks. */
-RT_NODISCARD rt_err ac_projection_source_cluster(struct ac_projection_source *source,
+rt_err ac_projection_source_cluster(struct ac_projection_source *source,
 	char out[AC_PROJECTION_ID_MAX], struct rt_errinfo *info);
 /* Fetches the cluster's number of shards into *out. Blocks. */
-RT_NODISCARD rt_err ac_projection_source_shards(
+rt_err ac_projection_source_shards(
 	struct ac_projection_source *source, uint32_t *out, struct rt_errinfo *info);
 
 #endif

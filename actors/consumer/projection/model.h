@@ -31,7 +31,7 @@ struct ac_model;
 /* Creates the model's state and starts its thread. `options` must outlive the model. Returns
  * RT_E_INVAL if `declared` lacks a required field, or RT_E_NOTFOUND if an aggregate type that it
  * follows is not loaded. */
-RT_NODISCARD rt_err ac_model_open(const struct ac_projections_options *options,
+rt_err ac_model_open(const struct ac_projections_options *options,
 	const struct troupe_model *declared, struct ac_model **out, struct rt_errinfo *info);
 /* Asks the model's thread to end, without waiting for it. */
 void ac_model_stop(struct ac_model *model);
@@ -41,13 +41,12 @@ void ac_model_close(struct ac_model *model);
 /* ac_model_reached checks whether the model has reached a position, and ac_model_query runs a
  * query. They return the same errors as their counterparts in query.h, and also RT_E_UNAVAILABLE if
  * the model has stopped. */
-RT_NODISCARD rt_err ac_model_reached(
-	struct ac_model *model, const char *position, struct rt_errinfo *info);
-RT_NODISCARD rt_err ac_model_query(struct ac_model *model,
-	const struct ac_projection_query *question, struct pr_buffer *out, struct rt_errinfo *info);
+rt_err ac_model_reached(struct ac_model *model, const char *position, struct rt_errinfo *info);
+rt_err ac_model_query(struct ac_model *model, const struct ac_projection_query *question,
+	struct pr_buffer *out, struct rt_errinfo *info);
 /* Runs a query on a model state that the caller has built itself, without a thread or a feed.
  * question->position must be "". */
-RT_NODISCARD rt_err ac_model_query_state(const struct troupe_model *of, void *state,
+rt_err ac_model_query_state(const struct troupe_model *of, void *state,
 	const struct ac_projection_query *question, struct pr_buffer *out, struct rt_errinfo *info);
 
 /* Appends the model's status as a JSON object, with those fields of a projection's status that

@@ -16,7 +16,6 @@
 #ifndef ACTORS_CONSUMER_PROJECTION_OFFSET_TRACKER_H
 #define ACTORS_CONSUMER_PROJECTION_OFFSET_TRACKER_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "actors/consumer/feed/causes.h"
@@ -63,7 +62,7 @@ struct ac_projection_tracker {
  * if the text is neither. */
 bool ac_projection_parse_position(uint32_t count, const char *text, uint64_t *offsets);
 /* Parses the position that a query names into a malloc'd array, or returns RT_E_INVAL. */
-RT_NODISCARD rt_err ac_projection_wanted_position(
+rt_err ac_projection_wanted_position(
 	uint32_t count, const char *text, uint64_t **out, struct rt_errinfo *info);
 /* Appends a position as a JSON string. */
 void ac_projection_put_position(struct pr_buffer *out, const uint64_t *offsets, uint32_t count);

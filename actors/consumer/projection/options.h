@@ -2,7 +2,6 @@
 #ifndef ACTORS_CONSUMER_PROJECTION_OPTIONS_H
 #define ACTORS_CONSUMER_PROJECTION_OPTIONS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct ac_registry;

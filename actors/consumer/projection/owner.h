@@ -33,7 +33,7 @@ void ac_projection_owner_init(struct ac_projection_owner *owner, uint32_t shard_
 void ac_projection_owner_done(struct ac_projection_owner *owner);
 /* Sets owner->offsets and owner->marks to the position of the feed's current end. A timeout_ms of 0
  * selects the default timeout of `source`. */
-RT_NODISCARD rt_err ac_projection_owner_fetch(struct ac_projection_owner *owner,
+rt_err ac_projection_owner_fetch(struct ac_projection_owner *owner,
 	struct ac_projection_source *source, uint32_t timeout_ms, struct rt_errinfo *info);
 /* Returns the owner as the malloc'd text that the view stores: "CLUSTER HOME POSITION", where HOME
  * is the hash of the node's host name and data directory. */
@@ -81,8 +81,8 @@ struct ac_projection_slot_check {
 /* Decides which cluster owns the view in the slot that `probe` describes, reading the feed if
  * necessary, and fills *out. `self` describes this cluster, and must hold a recently fetched end
  * position of its feed. is_private is true if the view is stored in the node's data directory. */
-RT_NODISCARD rt_err ac_projection_owner_check_slot(const struct ac_projection_owner *self,
-	bool is_private, struct ac_projection_source *source, const struct ps_view_probe *probe,
+rt_err ac_projection_owner_check_slot(const struct ac_projection_owner *self, bool is_private,
+	struct ac_projection_source *source, const struct ps_view_probe *probe,
 	struct ac_projection_slot_check *out, struct rt_errinfo *info);
 
 #endif

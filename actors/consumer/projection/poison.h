@@ -10,7 +10,6 @@
 #ifndef ACTORS_CONSUMER_PROJECTION_POISON_H
 #define ACTORS_CONSUMER_PROJECTION_POISON_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

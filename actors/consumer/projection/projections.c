@@ -226,7 +226,7 @@ static const struct entry *projections_find(
 	for (uint32_t i = 0; i < projections->count; i++) {
 		ac_names_add(names, "; there are ", projections->all[i].name);
 	}
-	rt_errinfo_set(info, RT_E_NOTFOUND, "no projection \"%.60s\" runs here%s",
+	(void)rt_errinfo_set(info, RT_E_NOTFOUND, "no projection \"%.60s\" runs here%s",
 		name == NULL ? "" : name, names);
 	return NULL;
 }

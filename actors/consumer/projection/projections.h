@@ -21,7 +21,7 @@ struct ac_projections;
 /* Starts a thread for each projection and read model. The database and the feed need not be
  * reachable yet. Returns RT_E_NOTFOUND if options->names has an unknown name, or if an aggregate
  * type that one of them follows is not loaded. */
-RT_NODISCARD rt_err ac_projections_open(const struct ac_projections_options *options,
+rt_err ac_projections_open(const struct ac_projections_options *options,
 	struct ac_projections **out, struct rt_errinfo *info);
 /* Stops and frees all projections and read models. No other call may be in progress. NULL is a
  * no-op. */
@@ -51,21 +51,20 @@ void ac_projections_close(struct ac_projections *projections);
  * says which), RT_E_EXISTS if a rebuild is already running, and RT_E_UNAVAILABLE, RT_E_TIMEOUT or
  * RT_E_AGAIN if the verb should be retried later.
  */
-RT_NODISCARD rt_err ac_projections_call(struct ac_projections *projections, const char *name,
+rt_err ac_projections_call(struct ac_projections *projections, const char *name,
 	struct rt_bytes json, struct pr_buffer *out, struct rt_errinfo *info);
 /* Runs a named query of a view or read model, and writes its JSON result to `out`. Returns
  * RT_E_NOTFOUND if no projection of that name runs here; the other errors are those of
  * ac_projection_queries_run in query.h. */
-RT_NODISCARD rt_err ac_projections_query(struct ac_projections *projections, const char *projection,
+rt_err ac_projections_query(struct ac_projections *projections, const char *projection,
 	const struct ac_projection_query *question, struct pr_buffer *out, struct rt_errinfo *info);
 /* Checks, without waiting, whether a view or read model has reached question->position. Returns
  * RT_OK if so, RT_E_AGAIN if not yet, RT_E_INVAL for a malformed position, or RT_E_NOTFOUND for an
  * unknown projection. */
-RT_NODISCARD rt_err ac_projections_reached(struct ac_projections *projections,
-	const char *projection, const struct ac_projection_query *question,
-	struct rt_errinfo *info);
+rt_err ac_projections_reached(struct ac_projections *projections, const char *projection,
+	const struct ac_projection_query *question, struct rt_errinfo *info);
 /* Verifies the next pages of the SQLite views; implements `scrub` of struct sh_node_hooks. */
-RT_NODISCARD rt_err ac_projections_scrub(
+rt_err ac_projections_scrub(
 	struct ac_projections *projections, uint64_t *cursor, struct rt_errinfo *info);
 /* Fetches the position of the feed's end, from which ac_projections_summary computes the lag.
  * Blocks. Only one thread at a time may call it. */

@@ -30,7 +30,7 @@ void ac_projection_queries_trim(struct ac_projection_queries *queries);
  * Returns RT_OK if so, RT_E_INVAL for a malformed position, RT_E_UNAVAILABLE if the view is
  * damaged, or RT_E_AGAIN if not yet; `info` then says where the view is or that it is starting.
  * Blocks only to read the offsets of shards that other instances write. */
-RT_NODISCARD rt_err ac_projection_queries_reached(
+rt_err ac_projection_queries_reached(
 	struct ac_projection_queries *queries, const char *position, struct rt_errinfo *info);
 
 struct ac_projection_query {
@@ -46,7 +46,7 @@ struct ac_projection_query {
  * `out`. Returns RT_E_NOTFOUND for an unknown query, RT_E_INVAL for bad parameters, RT_E_TIMEOUT if
  * the query took too long, RT_E_TOOLARGE if the result is too large, or RT_E_UNAVAILABLE if the
  * database cannot be used. */
-RT_NODISCARD rt_err ac_projection_queries_run(struct ac_projection_queries *queries,
+rt_err ac_projection_queries_run(struct ac_projection_queries *queries,
 	const struct ac_projection_query *question, struct pr_buffer *out, struct rt_errinfo *info);
 
 #endif

@@ -15,7 +15,7 @@ struct parked_list {
 		uint32_t shard, index;
 		uint64_t offset, seq;
 		uint32_t attempts;
-	} * items;
+	} *items;
 	size_t count, cap;
 	/* the operator's arguments: "shard", "offset" and "index" select one parked event; without
 	 * "shard", all are selected */

@@ -71,7 +71,7 @@ const struct troupe_view_query *ac_rows_query(
 	for (at = projection->queries; at != NULL && at->name != NULL; at++) {
 		ac_names_add(names, "; it has ", at->name);
 	}
-	rt_errinfo_set(info, RT_E_NOTFOUND, "projection %s has no query \"%.60s\"%s",
+	(void)rt_errinfo_set(info, RT_E_NOTFOUND, "projection %s has no query \"%.60s\"%s",
 		projection->name, name, names);
 	return NULL;
 }

@@ -291,7 +291,7 @@ struct ac_projection_runner {
 
 /* Starts the runner that keeps the projection's live view up to date. Returns RT_E_NOTFOUND if an
  * aggregate type that the projection follows is not loaded. */
-RT_NODISCARD rt_err ac_projection_runner_open(const struct ac_projections_options *options,
+rt_err ac_projection_runner_open(const struct ac_projections_options *options,
 	const struct troupe_projection *projection, struct ac_projection_source *control,
 	struct ac_projection_runner **out, struct rt_errinfo *info);
 /* Asks the runner's thread to end, without waiting for it. */
@@ -302,12 +302,12 @@ void ac_projection_runner_close(struct ac_projection_runner *runner);
 /* Runs `run` on the runner's thread between transactions, waits for it, and returns its result.
  * Returns RT_E_CLOSED if the runner is closing, or RT_E_TIMEOUT if the task did not start in time;
  * the task has not run then. */
-RT_NODISCARD rt_err ac_projection_runner_run_task(struct ac_projection_runner *runner,
+rt_err ac_projection_runner_run_task(struct ac_projection_runner *runner,
 	ac_projection_task_fn *run, void *arg, struct rt_errinfo *info);
 /* Waits, at most until until_ns, for the runner to learn the cluster's number of shards, and stores
  * it in *out. Returns RT_E_AGAIN if the number is still unknown. */
-RT_NODISCARD rt_err ac_projection_runner_shards(struct ac_projection_runner *runner,
-	uint64_t until_ns, uint32_t *out, struct rt_errinfo *info);
+rt_err ac_projection_runner_shards(struct ac_projection_runner *runner, uint64_t until_ns,
+	uint32_t *out, struct rt_errinfo *info);
 /* Makes an idle runner read the feed now, for a caller that waits for a position. The caller holds
  * the runner's lock. */
 void ac_projection_runner_nudge(struct ac_projection_runner *runner);
@@ -319,12 +319,11 @@ bool ac_projection_runner_commit(struct ac_projection_runner *runner);
 void ac_projection_runner_drop_page(struct ac_projection_runner *runner);
 /* Starts a builder, which rebuilds the view, in `slot`. Pass the runner's own slot, or pass 0 to
  * take slot 0 over from another cluster. Returns RT_E_EXISTS if a builder is already running. */
-RT_NODISCARD rt_err ac_projection_runner_build(
+rt_err ac_projection_runner_build(
 	struct ac_projection_runner *runner, uint32_t slot, struct rt_errinfo *info);
 /* Reads the view's offsets and settings, and this instance's share of the shards, from the database
  * again. */
-RT_NODISCARD rt_err ac_projection_runner_restart(
-	struct ac_projection_runner *runner, struct rt_errinfo *info);
+rt_err ac_projection_runner_restart(struct ac_projection_runner *runner, struct rt_errinfo *info);
 /* Closes the view, so that the runner's next iteration opens it again. */
 void ac_projection_runner_reopen(struct ac_projection_runner *runner);
 void ac_projection_runner_set_state(
@@ -384,14 +383,14 @@ bool ac_projection_runner_reclaim(struct ac_projection_runner *runner);
 void ac_projection_runner_measure(struct ac_projection_runner *runner);
 /* Checks that this cluster may take over slot 0. Returns RT_E_EXISTS if another cluster is still
  * writing there. */
-RT_NODISCARD rt_err ac_projection_runner_may_take_over(
+rt_err ac_projection_runner_may_take_over(
 	struct ac_projection_runner *runner, struct rt_errinfo *info);
 /* Stores this cluster as the owner of the newly built generation, just before it becomes live. */
-RT_NODISCARD rt_err ac_projection_runner_claim_built(
+rt_err ac_projection_runner_claim_built(
 	struct ac_projection_runner *runner, struct ps_view *built, struct rt_errinfo *info);
 /* Drops this projection's unused views in the slots above 0. Those slots hold the views of further
  * clusters that share the database. */
-RT_NODISCARD rt_err ac_projection_runner_drop_slots(
+rt_err ac_projection_runner_drop_slots(
 	struct ac_projection_runner *runner, struct rt_errinfo *info);
 
 /* ---- runner_feed.c ---- */
@@ -437,7 +436,7 @@ bool ac_projection_runner_is_tainted(struct ac_projection_runner *runner);
 /* Scrubs the view's next pages on the runner's thread; call it from any other thread. `step` is the
  * number of earlier calls in this pass. Returns RT_E_NOTFOUND when the pass has covered the view,
  * RT_E_CORRUPT for damage, and any other error if the view cannot be read now. */
-RT_NODISCARD rt_err ac_projection_runner_scrub(
+rt_err ac_projection_runner_scrub(
 	struct ac_projection_runner *runner, uint32_t step, struct rt_errinfo *info);
 /* Scrubs some pages when due, and acts on reported damage: a live runner enters the state DAMAGED,
  * and a builder ends. */
@@ -460,8 +459,7 @@ void ac_projection_runner_reap(struct ac_projection_runner *runner);
 /* Makes this instance the view's only writer, by a setting that tells the other instances to give
  * up their shards. Returns RT_E_AGAIN if they have not done so yet; call it again then.
  * ac_projection_runner_include undoes it. */
-RT_NODISCARD rt_err ac_projection_runner_exclude(
-	struct ac_projection_runner *runner, struct rt_errinfo *info);
+rt_err ac_projection_runner_exclude(struct ac_projection_runner *runner, struct rt_errinfo *info);
 void ac_projection_runner_include(struct ac_projection_runner *runner);
 
 #endif

@@ -418,7 +418,7 @@ rt_err ac_projection_runner_may_take_over(
 	struct survey survey;
 	rt_err err = survey_take(runner, 1, &survey);
 	if (err != RT_OK) {
-		rt_errinfo_set(info, err, "%s", survey.info.text);
+		(void)rt_errinfo_set(info, err, "%s", survey.info.text);
 	} else if (survey.probes[0].in_use && !survey.slots[0].proven) {
 		const char *cluster = survey.slots[0].cluster;
 		err = rt_errinfo_set(info, RT_E_EXISTS,
@@ -443,7 +443,7 @@ rt_err ac_projection_runner_drop_slots(struct ac_projection_runner *runner, stru
 		}
 	}
 	if (err != RT_OK) {
-		rt_errinfo_set(info, err, "%s", survey.info.text);
+		(void)rt_errinfo_set(info, err, "%s", survey.info.text);
 	}
 	slot_survey_done(&survey);
 	return err;

@@ -166,7 +166,7 @@ static void module_init(
 	module->likeness = ac_module_likeness(process);
 	troupe__consumers__join__init(join);
 	join->version = 1;
-	join->worker = (char *)(uintptr_t) "the node";
+	join->worker = (char *)(uintptr_t)"the node";
 	join->tag = process->tag != NULL ? (char *)(uintptr_t)process->tag : join->tag;
 	join->types = (char **)(uintptr_t)process->types;
 	while (process->types[join->n_types] != NULL) {

@@ -199,8 +199,8 @@ static void status_reply(const struct ac_manager *manager, struct ac_call *call)
 	status->lag_ms = sum.time_ms - sum.oldest_ms;
 	status->error = manager->error;
 	if (ac_manager_is_full(manager)) {
-		status->problem = (char *)(uintptr_t) "too many runs are unfinished, so no further "
-						      "events are read";
+		status->problem = (char *)(uintptr_t)"too many runs are unfinished, so no further "
+						     "events are read";
 	}
 	ac_reply_message(call, &status->base);
 }

@@ -27,7 +27,7 @@ static void step_key(const struct ac_op *op, uint8_t out[AC_RUN_STEP_KEY])
 	const uint64_t words[] = {rt_hash_mix(rt_hash(id, sizeof(id)) + rt_hash_mix(name)),
 		rt_hash_mix(name + rt_hash_mix(op->run->trigger.time_ms))};
 	for (uint32_t i = 0; i < AC_RUN_STEP_KEY; i++) {
-		out[i] = (uint8_t) "0123456789abcdef"[words[i / 16] >> (60 - i % 16 * 4) & 15];
+		out[i] = (uint8_t)"0123456789abcdef"[words[i / 16] >> (60 - i % 16 * 4) & 15];
 	}
 }
 

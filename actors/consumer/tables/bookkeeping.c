@@ -16,7 +16,7 @@
 	"NULL, "                                                                              \
 	"event_index INTEGER NOT NULL, event TEXT NOT NULL, PRIMARY KEY (name, shard, "       \
 	"event_offset, event_index))"
-#define PARK        "INSERT INTO {prefix}troupe_parked (name, shard, event_offset, event_index, event) "
+#define PARK "INSERT INTO {prefix}troupe_parked (name, shard, event_offset, event_index, event) "
 #define PARKED_ROWS " FROM {prefix}troupe_parked" MINE
 #define ONE_EVENT   " AND shard = ? AND event_offset = ? AND event_index = ?"
 /* Without a column for the version, a position of a version above 1 is fenced: it has the prefix of

@@ -6,8 +6,8 @@
 #define NOT_OURS                                                                          \
 	"name NOT GLOB 'sqlite_*' AND name NOT IN ('troupe_positions', 'troupe_parked', " \
 	"'troupe_projections')"
-#define TABLES        " FROM main.sqlite_master WHERE type = 'table' AND " NOT_OURS
-#define KEYS          " FROM main.sqlite_master, pragma_foreign_key_list(name, 'main') WHERE type = 'table'"
+#define TABLES " FROM main.sqlite_master WHERE type = 'table' AND " NOT_OURS
+#define KEYS " FROM main.sqlite_master, pragma_foreign_key_list(name, 'main') WHERE type = 'table'"
 #define IS_INNER      "lower(\"table\") IN (SELECT lower(name)" TABLES ")"
 #define HAS_OUTER_KEY "EXISTS (SELECT 1" KEYS " AND NOT " IS_INNER ")"
 #define CANNOT_CREATE "its tables cannot be made in an empty database"

@@ -19,7 +19,7 @@
 
 /* Sets *out to the malloc'd JSON response to a request. Returns RT_E_INVAL or RT_E_TOOLARGE if the
  * request is invalid, and RT_E_AGAIN if another cluster or version has begun its task. */
-RT_NODISCARD rt_err ac_tables_respond(
+rt_err ac_tables_respond(
 	struct rt_bytes request, const char *cluster, char **out, struct rt_errinfo *info);
 
 #endif

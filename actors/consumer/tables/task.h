@@ -12,7 +12,6 @@
 #ifndef ACTORS_CONSUMER_TABLES_TASK_H
 #define ACTORS_CONSUMER_TABLES_TASK_H
 
-#include <stdbool.h>
 #include <string.h>
 
 #include "proto/json_load.h"

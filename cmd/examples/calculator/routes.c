@@ -142,16 +142,16 @@ static void show_event(struct troupe_http *http, const struct troupe_view_event 
 	if (message->descriptor == &calculator__command_submitted__descriptor) {
 		const Calculator__CommandSubmitted *command = (const void *)message;
 		shown.command_id = command->command_id;
-		shown.status = (char *)(uintptr_t) "pending";
+		shown.status = (char *)(uintptr_t)"pending";
 	} else if (message->descriptor == &calculator__command_accepted__descriptor) {
 		const Calculator__CommandAccepted *command = (const void *)message;
 		shown.command_id = command->command_id;
-		shown.status = (char *)(uintptr_t) "accepted";
+		shown.status = (char *)(uintptr_t)"accepted";
 		shown.event_id = command->event_id;
 	} else {
 		const Calculator__CommandRejected *command = (const void *)message;
 		shown.command_id = command->command_id;
-		shown.status = (char *)(uintptr_t) "rejected";
+		shown.status = (char *)(uintptr_t)"rejected";
 		shown.reason = command->reason;
 	}
 	troupe_http_event(http, NULL, &shown.base);

@@ -134,7 +134,7 @@ static const struct flight_rotation *next_listed(const struct flight_schedule *s
 	/* With its empty id, this search key sorts before all rotations (sequences of legs) with
 	 * this label. */
 	struct flight_rotation key = {
-		.id = (char *)(uintptr_t) "", .label = (char *)(uintptr_t)label};
+		.id = (char *)(uintptr_t)"", .label = (char *)(uintptr_t)label};
 	const struct flight_node *node = flight_order_next(&schedule->all,
 		after != NULL      ? &after->all
 		: label[0] != '\0' ? &key.all

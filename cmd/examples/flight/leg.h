@@ -7,7 +7,6 @@
 #ifndef CMD_EXAMPLES_FLIGHT_LEG_H
 #define CMD_EXAMPLES_FLIGHT_LEG_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "cmd/examples/flight/flight.pb-c.h"

@@ -9,8 +9,6 @@
 #ifndef CMD_EXAMPLES_FLIGHT_ORDER_H
 #define CMD_EXAMPLES_FLIGHT_ORDER_H
 
-#include <stdbool.h>
-
 struct flight_node {
 	struct flight_node *left, *right;
 };

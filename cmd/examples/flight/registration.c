@@ -66,7 +66,7 @@ static void registration_reply(const struct registration *registration, uint32_t
 	bool airplanes, struct troupe_out *out)
 {
 	uint32_t count = airplanes ? registration->count : 0;
-	char(*texts)[37] = troupe_alloc((count + 1) * sizeof(*texts));
+	char (*texts)[37] = troupe_alloc((count + 1) * sizeof(*texts));
 	char **ids = troupe_alloc((count + 1) * sizeof(*ids));
 	Flight__Registration message = FLIGHT__REGISTRATION__INIT;
 	for (uint32_t i = 0; i < count; i++) {

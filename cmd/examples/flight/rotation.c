@@ -142,7 +142,7 @@ static bool rotation_decide_create(const struct rotation *rotation,
 
 static bool refuse_overlap(const struct flight_leg *legs, uint32_t count, struct troupe_out *out)
 {
-	char(*texts)[37] = troupe_alloc(count * sizeof(*texts));
+	char (*texts)[37] = troupe_alloc(count * sizeof(*texts));
 	char **ids = troupe_alloc(count * sizeof(*ids));
 	for (uint32_t i = 0; i < count; i++) {
 		flight_uuid_write(legs[i].id, texts[i]);

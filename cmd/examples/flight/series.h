@@ -9,7 +9,6 @@
 #ifndef CMD_EXAMPLES_FLIGHT_SERIES_H
 #define CMD_EXAMPLES_FLIGHT_SERIES_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "cmd/examples/flight/diagnostic.h"

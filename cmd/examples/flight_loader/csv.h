@@ -35,7 +35,7 @@ enum ld_got {
  * lists the wanted columns, ends with NULL and must outlive the reader. Returns RT_E_INVAL if no
  * line has all names; *out_fault then names the line with the most names, and a missing column.
  * Other errors are those of cmd_text_file_open, with out_fault->line set to 0. */
-RT_NODISCARD rt_err ld_csv_open(const char *path, const char *const *names, struct ld_csv **out,
+rt_err ld_csv_open(const char *path, const char *const *names, struct ld_csv **out,
 	struct flight_diagnostic *out_fault, struct rt_errinfo *info);
 /* Reads the next row. cells[i] becomes the value in the column names[i], or "" if the row has none.
  * *out_fault gets the code E_ASSIGNMENT_ROW and the line on which the row begins, even for a valid
@@ -44,7 +44,7 @@ enum ld_got ld_csv_next(struct ld_csv *table, const char *cells[LD_COLUMNS_MAX],
 	struct flight_diagnostic *out_fault);
 /* Call after LD_END. Returns an error if the file could not be read to its end, as
  * cmd_text_file_check does. */
-RT_NODISCARD rt_err ld_csv_check(const struct ld_csv *table, struct rt_errinfo *info);
+rt_err ld_csv_check(const struct ld_csv *table, struct rt_errinfo *info);
 /* Closes the reader. Does nothing for NULL. */
 void ld_csv_close(struct ld_csv *table);
 

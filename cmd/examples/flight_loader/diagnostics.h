@@ -7,8 +7,6 @@
 #ifndef CMD_EXAMPLES_FLIGHT_LOADER_DIAGNOSTICS_H
 #define CMD_EXAMPLES_FLIGHT_LOADER_DIAGNOSTICS_H
 
-#include <stdbool.h>
-
 #include "cmd/examples/flight/diagnostic.h"
 #include "proto/json.h"
 

@@ -22,7 +22,7 @@ struct ld_minima; /* the parsed contents of one file */
 
 /* Reads a file of ground times. Returns RT_E_INVAL, with the invalid lines described in info, or
  * RT_E_IO, RT_E_CORRUPT, RT_E_TOOLARGE or RT_E_NOMEM. */
-RT_NODISCARD rt_err ld_minima_read(
+rt_err ld_minima_read(
 	enum ld_minima_of of, const char *path, struct ld_minima **out, struct rt_errinfo *info);
 /* Returns the number of airports or airplanes in the file. */
 uint32_t ld_minima_count(const struct ld_minima *minima);

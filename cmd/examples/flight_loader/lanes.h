@@ -12,7 +12,6 @@
 
 #include <protobuf-c/protobuf-c.h>
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <troupe/client.h>
 

@@ -36,23 +36,23 @@ void ld_dir_init(struct ld_dir *load_dir, const char *dir, const char *id);
 /* Creates the directory and links the two files into it. They must be unnamed temporary files on
  * the same file system. Returns RT_E_IO, and leaves nothing behind, on failure. Returns
  * RT_E_EXISTS, and changes nothing, if a load with this id exists. */
-RT_NODISCARD rt_err ld_dir_store(
+rt_err ld_dir_store(
 	const struct ld_dir *load_dir, int schedule_fd, int assignment_fd, struct rt_errinfo *info);
 /* Returns true if the two files have the content hash that is stored for the existing load. Also
  * returns true if no hash is stored. */
 bool ld_dir_same(const struct ld_dir *load_dir, int schedule_fd, int assignment_fd);
 /* Stores the load's settings in its directory. Once they are stored, the load is resumed after a
  * crash. */
-RT_NODISCARD rt_err ld_dir_commit(
+rt_err ld_dir_commit(
 	const struct ld_dir *load_dir, const struct ld_settings *settings, struct rt_errinfo *info);
 /* Writes the report, and removes the input files and the settings. */
-RT_NODISCARD rt_err ld_dir_finish(
+rt_err ld_dir_finish(
 	const struct ld_dir *load_dir, const struct pr_buffer *report, struct rt_errinfo *info);
 void ld_dir_remove(const struct ld_dir *load_dir);
 
 /* These read the stored settings and the stored report. They return RT_E_NOTFOUND if there is
  * none. */
-RT_NODISCARD rt_err ld_dir_read_settings(const struct ld_dir *load_dir, struct ld_settings *out);
-RT_NODISCARD rt_err ld_dir_report(const struct ld_dir *load_dir, struct pr_buffer *out);
+rt_err ld_dir_read_settings(const struct ld_dir *load_dir, struct ld_settings *out);
+rt_err ld_dir_report(const struct ld_dir *load_dir, struct pr_buffer *out);
 
 #endif

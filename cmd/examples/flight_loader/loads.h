@@ -25,7 +25,7 @@ struct td_upload_route;
 
 /* Creates the routes and resumes interrupted loads. `data` is the node's data directory, and `url`
  * is where commands are sent. Both are copied. */
-RT_NODISCARD rt_err td_loads_open(
+rt_err td_loads_open(
 	const char *data, const char *url, struct td_loads **out, struct rt_errinfo *info);
 /* Stops all loads. May be called more than once, and does nothing for NULL. */
 void td_loads_stop(struct td_loads *loads);

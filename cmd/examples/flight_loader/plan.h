@@ -73,8 +73,7 @@ struct ld_files {
 
 /* Reads the files and builds the plan. Returns RT_E_INVAL for a file of the wrong kind, or RT_E_IO,
  * RT_E_CORRUPT, RT_E_TOOLARGE or RT_E_NOMEM; info names the file and the reason. */
-RT_NODISCARD rt_err ld_plan_make(
-	const struct ld_files *files, struct ld_plan **out, struct rt_errinfo *info);
+rt_err ld_plan_make(const struct ld_files *files, struct ld_plan **out, struct rt_errinfo *info);
 /* Frees the plan. Does nothing for NULL. */
 void ld_plan_free(struct ld_plan *plan);
 

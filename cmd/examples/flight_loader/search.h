@@ -7,7 +7,6 @@
 #ifndef CMD_EXAMPLES_FLIGHT_LOADER_SEARCH_H
 #define CMD_EXAMPLES_FLIGHT_LOADER_SEARCH_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "cmd/examples/flight/series.h"

@@ -93,7 +93,7 @@ static void note_write(
 	event.body = draft->body;
 	event.colour = draft->colour[0] != '\0' ? draft->colour
 		       : note->colour != NULL   ? note->colour
-						: (char *)(uintptr_t) "white";
+						: (char *)(uintptr_t)"white";
 	event.freed = moves ? as_message(&note->held, &freed) : NULL;
 	troupe_emit(out, &event.base);
 	reply_freed(out, event.freed);

@@ -13,7 +13,7 @@
 
 #define BUCKETS_FIRST 16u
 /* The default colour, which is also the colour of all notes in events of version 1. */
-#define WHITE         ((char *)(uintptr_t) "white")
+#define WHITE         ((char *)(uintptr_t)"white")
 
 enum {
 	CREATE,

@@ -1,7 +1,6 @@
 /* text.c - trims Unicode whitespace from a subject, and checks the length of a note's fields. */
 #include "cmd/examples/notes/text.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <string.h>
 

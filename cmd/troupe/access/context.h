@@ -22,7 +22,7 @@ struct tr_context {
 /* Reads the context that applies to a command line: that of --context, else TROUPE_CONTEXT, else
  * the selected one. All of *out is empty if there is none, or if --url, --data or TROUPE_URL names
  * the node, so that a saved token and CA are used only with the URLs that they were saved with. */
-RT_NODISCARD rt_err tr_context_current(
+rt_err tr_context_current(
 	const struct tr_options *options, struct tr_context *out, struct rt_errinfo *info);
 
 #endif

@@ -22,7 +22,7 @@ enum tr_exit tr_endpoint_resolve(struct tr_options *options);
 void tr_endpoint_protect_secrets(void);
 /* Reads the token from the file of --token-file. If that is a terminal, prompts for one line and
  * does not echo it. */
-RT_NODISCARD rt_err tr_endpoint_read_token_file(
+rt_err tr_endpoint_read_token_file(
 	const char *path, char out[PR_SHOWN_TOKEN_MAX], struct rt_errinfo *info);
 
 /* Returns true if the URL is a node's local socket. */

@@ -20,14 +20,14 @@ struct tr_known {
 /* Writes the path of a file in the user's directory of troupe, or "" if the user has no home. */
 void tr_config_path(const char *file, char out[PATH_MAX]);
 /* Creates the directories above such a path. Returns RT_E_IO if the path is "". */
-RT_NODISCARD rt_err tr_config_make_parents(char *path, struct rt_errinfo *info);
+rt_err tr_config_make_parents(char *path, struct rt_errinfo *info);
 
 void tr_known_init(struct tr_known *known);
 /* Looks up the address of a URL, which must be normalized by pr_url_read, and sets `line` and
  * `fingerprint` if it has an entry. Returns RT_E_INVAL if the file or that entry cannot be read. */
-RT_NODISCARD rt_err tr_known_find(struct tr_known *known, const char *url, struct rt_errinfo *info);
+rt_err tr_known_find(struct tr_known *known, const char *url, struct rt_errinfo *info);
 /* Appends an entry, and creates the file if necessary. Returns RT_E_IO on failure. */
-RT_NODISCARD rt_err tr_known_add(
+rt_err tr_known_add(
 	struct tr_known *known, const char *url, const char *fingerprint, struct rt_errinfo *info);
 
 #endif

@@ -9,7 +9,7 @@
 #include "cmd/troupe/access/context.h"
 
 /* Sets context->token to the saved JWT, if there is one. Renews a JWT that is about to expire. */
-RT_NODISCARD rt_err tr_login_token(struct tr_context *context, struct rt_errinfo *info);
-RT_NODISCARD rt_err tr_login_forget(const char *context, struct rt_errinfo *info);
+rt_err tr_login_token(struct tr_context *context, struct rt_errinfo *info);
+rt_err tr_login_forget(const char *context, struct rt_errinfo *info);
 
 #endif

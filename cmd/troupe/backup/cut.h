@@ -38,7 +38,7 @@ struct tr_cut {
 	struct tr_orders orders;
 };
 
-RT_NODISCARD rt_err tr_cut_make(struct tr_cut *cut, struct rt_errinfo *info);
+rt_err tr_cut_make(struct tr_cut *cut, struct rt_errinfo *info);
 void tr_cut_done(struct tr_cut *cut);
 
 #endif

@@ -47,16 +47,15 @@ struct tr_erase_again_shard {
 };
 /* Builds the patches that repeat the erasures in one shard. Warns on standard error of an entity
  * that cannot be changed. */
-RT_NODISCARD rt_err tr_erase_again_run(struct tr_erase_again *again,
-	const struct tr_erase_again_shard *shard, struct rt_errinfo *info);
+rt_err tr_erase_again_run(struct tr_erase_again *again, const struct tr_erase_again_shard *shard,
+	struct rt_errinfo *info);
 
 /* Applies the erasures to a record that is not in the log, such as one that waits in a
  * transaction's lock, as if it followed its entity's records below next->offset. Sets *out to the
  * malloc'd result, or to empty if the record is unchanged. Adds no patch, and does not call
  * shard->found. */
-RT_NODISCARD rt_err tr_erase_again_next(struct tr_erase_again *again,
-	const struct tr_erase_again_shard *shard, const struct tr_stored *next,
-	struct rt_bytes *out, struct rt_errinfo *info);
+rt_err tr_erase_again_next(struct tr_erase_again *again, const struct tr_erase_again_shard *shard,
+	const struct tr_stored *next, struct rt_bytes *out, struct rt_errinfo *info);
 /* Warns on standard error that the entity cannot be changed, and may have erased values again. */
 void tr_erase_again_warn(struct rt_bytes pid, const struct rt_errinfo *why);
 

@@ -34,15 +34,15 @@ bool tr_erasures_read(struct tr_erasures *erasures, const struct tr_options *opt
 void tr_erasures_done(struct tr_erasures *erasures);
 
 /* Applies the patches to a record. The record's new bytes are valid until the next call. */
-RT_NODISCARD rt_err tr_erasures_apply(
+rt_err tr_erasures_apply(
 	struct tr_erasures *erasures, struct tr_stored *stored, struct rt_errinfo *info);
 /* Like tr_erasures_apply, for a record that the restored log does not contain, such as the end of a
  * transaction that is open at the restore point. The record is treated as following its entity's
  * records below next->offset. */
-RT_NODISCARD rt_err tr_erasures_apply_next(struct tr_erasures *erasures, struct ps_backup *backup,
+rt_err tr_erasures_apply_next(struct tr_erasures *erasures, struct ps_backup *backup,
 	const uint64_t *ends, struct tr_stored *next, struct rt_errinfo *info);
 /* Counts the entities that a standby's store already has as restored, for the report. */
-RT_NODISCARD rt_err tr_erasures_note_stored(
+rt_err tr_erasures_note_stored(
 	struct tr_erasures *erasures, struct ps_store *store, struct rt_errinfo *info);
 /* Appends how many entities were erased again, and which deleted entities the restore brings back,
  * as text or JSON members. `ends` has the last restored offset of each shard. */

@@ -5,7 +5,7 @@
 #include "cmd/troupe/backup/job.h"
 
 /* Returns RT_E_INVAL if --follow or --interval does not suit the other options. */
-RT_NODISCARD rt_err tr_backup_follow_check(const struct tr_options *options, const char *path,
+rt_err tr_backup_follow_check(const struct tr_options *options, const char *path,
 	const struct ps_retention *retention, struct rt_errinfo *info);
 /* Adds parts until SIGINT or SIGTERM, or until a failure that waiting cannot cure. The job's backup
  * is locked and checked. */

@@ -30,7 +30,7 @@ struct tr_backup_job {
 	struct {
 		uint64_t offset;
 		bool known;
-	} * asked;
+	} *asked;
 	uint64_t time_ms;
 	uint64_t left, said_ms; /* records left to copy; when progress was last printed */
 	struct tr_throttle throttle;

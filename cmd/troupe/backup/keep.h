@@ -11,11 +11,11 @@
 
 /* Reads --keep, --full and --keys for the backup at the absolute `path`. Returns RT_E_INVAL if they
  * are invalid or do not suit that path, such as --keep for a backup that is a single file. */
-RT_NODISCARD rt_err tr_keep_read(const struct tr_options *options, const char *path,
-	struct ps_retention *out, struct rt_errinfo *info);
+rt_err tr_keep_read(const struct tr_options *options, const char *path, struct ps_retention *out,
+	struct rt_errinfo *info);
 /* Checks that another part can be added to the backup with the encryption keys in the directory of
  * --keys or, if that option is absent, without keys. */
-RT_NODISCARD rt_err tr_keep_check_keys(
+rt_err tr_keep_check_keys(
 	struct ps_backup *backup, const struct ps_retention *retention, struct rt_errinfo *info);
 /* Prints the backup part that was just written and, with --keep, removes the expired sets. */
 enum tr_exit tr_keep_finish(const struct tr_options *options, const struct ps_backup *backup,

@@ -16,7 +16,7 @@
  * by adding replacements for their lock rows to held->rows. Call it before tr_held_timers_conclude.
  * `ends` has the last restored offset of each shard. Warns on standard error of each entity that
  * cannot be changed. */
-RT_NODISCARD rt_err tr_open_locks_erase(struct tr_held_timers *held, struct ps_backup *backup,
+rt_err tr_open_locks_erase(struct tr_held_timers *held, struct ps_backup *backup,
 	const uint64_t *ends, struct rt_errinfo *info);
 
 #endif

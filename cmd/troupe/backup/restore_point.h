@@ -44,20 +44,19 @@ struct tr_point {
 
 /* Parses the value of --at. NULL selects the time of the last backup. Returns RT_E_INVAL, with the
  * reason in info, if the value is not a point within this backup. */
-RT_NODISCARD rt_err tr_point_read(
+rt_err tr_point_read(
 	struct ps_backup *backup, const char *at, struct tr_point *out, struct rt_errinfo *info);
 void tr_point_done(struct tr_point *point);
 /* Decodes stored->bytes into stored->record. Returns RT_E_CORRUPT if the bytes are not a record. */
-RT_NODISCARD rt_err tr_stored_decode(struct tr_stored *stored, struct rt_errinfo *info);
+rt_err tr_stored_decode(struct tr_stored *stored, struct rt_errinfo *info);
 /* Sets *out to whether the record belongs to the restore point. Call it for the records of each
  * shard in order, starting with the first. Returns RT_E_INVAL if --at was a position from a
  * different history than this backup's. */
-RT_NODISCARD rt_err tr_point_includes(
+rt_err tr_point_includes(
 	struct tr_point *point, const struct tr_stored *stored, bool *out, struct rt_errinfo *info);
 
 /* Returns RT_E_EXISTS if a standby's store has another record at the place of this one from the backup. That
  * reveals another history even if the standby's last file has been merged or has expired. */
-RT_NODISCARD rt_err tr_stored_compare(
-	struct ps_store *store, struct tr_stored stored, struct rt_errinfo *info);
+rt_err tr_stored_compare(struct ps_store *store, struct tr_stored stored, struct rt_errinfo *info);
 
 #endif

@@ -43,8 +43,7 @@ void tr_restoring_init(struct tr_restoring *restoring, const struct tr_options *
 	struct tr_cut cut, struct tr_erasures *erasures);
 /* Creates, fills and closes the store in `dir`, or completes the standby's store there if the
  * restore point says so. Call it once. */
-RT_NODISCARD rt_err tr_restoring_fill(
-	struct tr_restoring *restoring, const char *dir, struct rt_errinfo *info);
+rt_err tr_restoring_fill(struct tr_restoring *restoring, const char *dir, struct rt_errinfo *info);
 /* Returns true if records that the restore needs are missing, because a sweep after the restore
  * point removed them before they were backed up. */
 bool tr_restoring_has_loss(const struct tr_restoring *restoring);

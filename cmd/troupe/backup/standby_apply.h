@@ -27,14 +27,14 @@ struct tr_applying {
 		uint32_t shard;
 		uint64_t offset;
 		struct rt_bytes bytes; /* owned */
-	} * waiting;
+	} *waiting;
 	size_t waiting_count, waiting_cap;
 };
 
 /* Applies the next file. Returns RT_E_AGAIN if none is due, RT_E_CLOSED if must_yield has
  * interrupted it, and RT_E_EXISTS if the standby cannot go on. It may be repeated after any other
  * error. The caller holds TR_STANDBY_STORE. */
-RT_NODISCARD rt_err tr_applying_step(struct tr_applying *applying, struct rt_errinfo *info);
+rt_err tr_applying_step(struct tr_applying *applying, struct rt_errinfo *info);
 /* Closes the store and the backup, which the next step opens again. */
 void tr_applying_close(struct tr_applying *applying);
 

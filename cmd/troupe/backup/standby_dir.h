@@ -27,16 +27,15 @@ struct tr_standby_state {
 };
 
 bool tr_standby_exists(const char *data);
-RT_NODISCARD rt_err tr_standby_read(
-	const char *data, struct tr_standby_state *out, struct rt_errinfo *info);
-RT_NODISCARD rt_err tr_standby_write(
+rt_err tr_standby_read(const char *data, struct tr_standby_state *out, struct rt_errinfo *info);
+rt_err tr_standby_write(
 	const char *data, const struct tr_standby_state *state, struct rt_errinfo *info);
 /* Appends the state as a JSON object without its closing brace. */
 void tr_standby_print(const struct tr_standby_state *state, struct pr_buffer *out);
 /* Returns RT_E_EXISTS if the loaded parts show that this is not the backup that the standby follows. */
-RT_NODISCARD rt_err tr_standby_check(const struct tr_standby_state *state,
-	const struct ps_backup *backup, struct rt_errinfo *info);
-RT_NODISCARD rt_err tr_standby_remove(const char *data, struct rt_errinfo *info);
+rt_err tr_standby_check(const struct tr_standby_state *state, const struct ps_backup *backup,
+	struct rt_errinfo *info);
+rt_err tr_standby_remove(const char *data, struct rt_errinfo *info);
 
 /* The bytes of the lock file. */
 enum tr_standby_lock {
@@ -45,16 +44,15 @@ enum tr_standby_lock {
 	TR_STANDBY_STORE     /* held while the store or its description is in use */
 };
 /* Opens the lock file. Closing it releases the locks. */
-RT_NODISCARD rt_err tr_standby_open_locks(const char *data, int *out_fd, struct rt_errinfo *info);
+rt_err tr_standby_open_locks(const char *data, int *out_fd, struct rt_errinfo *info);
 bool tr_standby_try_lock(int fd, enum tr_standby_lock lock);
 bool tr_standby_is_locked(int fd, enum tr_standby_lock lock); /* by another process */
 /* Waits for TR_STANDBY_STORE. */
-RT_NODISCARD rt_err tr_standby_take_store(int fd, struct rt_errinfo *info);
+rt_err tr_standby_take_store(int fd, struct rt_errinfo *info);
 void tr_standby_leave_store(int fd);
 
 /* Returns the id for the seal. Only a promotion chooses it, so that copies of a standby differ. */
-RT_NODISCARD rt_err tr_standby_identify(
-	const char *data, uint64_t *out_id, struct rt_errinfo *info);
+rt_err tr_standby_identify(const char *data, uint64_t *out_id, struct rt_errinfo *info);
 
 #define TR_STANDBY_SEALED                                                                   \
 	" is sealed by an unfinished promotion, so nothing is backed up to it. Repeat the " \

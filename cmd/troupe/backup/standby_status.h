@@ -11,8 +11,8 @@
 struct tr_standby_server;
 
 /* Borrows `data`. Close the server after a failure too. */
-RT_NODISCARD rt_err tr_standby_server_open(const char *address, const char *data,
-	struct tr_standby_server **out, struct rt_errinfo *info);
+rt_err tr_standby_server_open(const char *address, const char *data, struct tr_standby_server **out,
+	struct rt_errinfo *info);
 void tr_standby_server_close(struct tr_standby_server *server); /* may be NULL */
 
 #endif

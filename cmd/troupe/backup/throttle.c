@@ -1,8 +1,6 @@
 /* throttle.c - a backup's pauses grow with the square of the node's load from other work. */
 #include "cmd/troupe/backup/throttle.h"
 
-#include <stdbool.h>
-
 #include "runtime/base/clock.h"
 
 #define LOOK_MS     100u /* shortest interval for measuring the node's CPU use */

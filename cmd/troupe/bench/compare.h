@@ -17,10 +17,10 @@
 /* Parses the results in a text into a JSON array. The results may follow each other or be in
  * arrays, and lines that troupe wrote to standard error may be among them. Returns RT_E_INVAL, with
  * the line in info, for anything else. */
-RT_NODISCARD rt_err tr_compare_parse(struct rt_bytes text, json_t **out, struct rt_errinfo *info);
+rt_err tr_compare_parse(struct rt_bytes text, json_t **out, struct rt_errinfo *info);
 /* Reads a file and parses it as tr_compare_parse does. Returns RT_E_IO if the file cannot be
  * read. */
-RT_NODISCARD rt_err tr_compare_read(const char *path, json_t **out, struct rt_errinfo *info);
+rt_err tr_compare_read(const char *path, json_t **out, struct rt_errinfo *info);
 
 /* Compares two arrays of benchmark results. Returns a new JSON object:
  * {"runs":[A,B],"differs":[settings],"figures":[{"of","name","a","b","ratio","clear"}]}

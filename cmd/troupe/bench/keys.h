@@ -28,8 +28,7 @@ struct tr_keys {
 };
 
 /* Parses the value of --keys: uniform, sequential, zipf, zipf:1.2, hot or hot:10%:90%. */
-RT_NODISCARD rt_err tr_keys_read(
-	struct rt_bytes text, struct tr_keys *out, struct rt_errinfo *info);
+rt_err tr_keys_read(struct rt_bytes text, struct tr_keys *out, struct rt_errinfo *info);
 void tr_keys_print(const struct tr_keys *keys, char *out, size_t capacity);
 /* Prepares the distribution for `count` entities, which must be at least 1. */
 void tr_keys_spread(struct tr_keys *keys, uint32_t count);

@@ -58,7 +58,7 @@ struct tr_drawn {
 
 /* Parses "[WEIGHT] [TYPE/]NAME [JSON]" and adds the operation. Returns RT_E_INVAL, with the reason
  * in info, if the text is invalid. */
-RT_NODISCARD rt_err tr_operations_add(struct tr_operations *operations, enum troupe_kind kind,
+rt_err tr_operations_add(struct tr_operations *operations, enum troupe_kind kind,
 	struct rt_bytes text, struct rt_errinfo *info);
 void tr_operations_done(struct tr_operations *operations);
 
@@ -67,7 +67,7 @@ void tr_operations_done(struct tr_operations *operations);
 void tr_mix_deposits(struct tr_mix *mix, size_t size);
 /* Prepares the mix for this number of entities. Call it after the last change and before the first
  * draw. */
-RT_NODISCARD rt_err tr_mix_prepare(struct tr_mix *mix, uint32_t entities, struct rt_errinfo *info);
+rt_err tr_mix_prepare(struct tr_mix *mix, uint32_t entities, struct rt_errinfo *info);
 /* Generates the call with this number, counted from 0. Set-up calls send the first operation to all
  * entities, then the second, and so on. `buffer` receives the payload, and must hold size_max
  * bytes. */

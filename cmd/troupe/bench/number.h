@@ -15,8 +15,8 @@
 /* Parses the number at the start of *text, and advances *text past it and any whitespace. Accepts
  * 2500, 2_500, 2,500, 2.5k, 1M and 1e6. Rejects "2.500", which means 2.5 or 2500 depending on the
  * country. */
-RT_NODISCARD rt_err tr_number_parse(struct rt_bytes *text, double *out, struct rt_errinfo *info);
+rt_err tr_number_parse(struct rt_bytes *text, double *out, struct rt_errinfo *info);
 /* Returns RT_E_INVAL if any text is left. */
-RT_NODISCARD rt_err tr_number_expect_end(struct rt_bytes text, struct rt_errinfo *info);
+rt_err tr_number_expect_end(struct rt_bytes text, struct rt_errinfo *info);
 
 #endif

@@ -33,8 +33,8 @@ struct tr_plan {
 
 /* Builds a plan. `seed` is used unless the settings have one. Returns RT_E_INVAL or RT_E_IO, with
  * the option or the line of the file in info. */
-RT_NODISCARD rt_err tr_plan_new(const struct tr_settings *settings, uint64_t seed,
-	struct tr_plan **out, struct rt_errinfo *info);
+rt_err tr_plan_new(const struct tr_settings *settings, uint64_t seed, struct tr_plan **out,
+	struct rt_errinfo *info);
 /* Frees the plan. Does nothing for NULL. */
 void tr_plan_free(struct tr_plan *plan);
 

@@ -7,8 +7,6 @@
 #ifndef CMD_TROUPE_BENCH_STAGES_H
 #define CMD_TROUPE_BENCH_STAGES_H
 
-#include <stdbool.h>
-
 #include "runtime/base/random.h"
 
 #define TR_STAGES_MAX 64u

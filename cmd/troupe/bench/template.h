@@ -36,8 +36,7 @@ struct tr_filling {
 
 /* Parses a template. Returns RT_E_INVAL if a placeholder is unknown or the filled text would not be
  * JSON. tr_template_done may be called even after a failure. */
-RT_NODISCARD rt_err tr_template_read(
-	struct rt_bytes text, struct tr_template *out, struct rt_errinfo *info);
+rt_err tr_template_read(struct rt_bytes text, struct tr_template *out, struct rt_errinfo *info);
 /* Fills the placeholders into `buffer`, which must hold size_max bytes, and returns the result.
  * Without placeholders it returns the template's own text. */
 struct rt_bytes tr_template_fill(

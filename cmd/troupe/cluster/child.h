@@ -11,7 +11,6 @@
 #ifndef CMD_TROUPE_CLUSTER_CHILD_H
 #define CMD_TROUPE_CLUSTER_CHILD_H
 
-#include <stdbool.h>
 #include <stdio.h>
 #include <sys/types.h>
 
@@ -38,8 +37,7 @@ struct tr_child {
 void tr_child_find_trouped(const char *given, char *out, size_t capacity);
 /* Starts the child. argv[0] is a path, or a name to look up in PATH. Returns RT_E_IO, with the
  * reason in info, on failure. */
-RT_NODISCARD rt_err tr_child_start(
-	struct tr_child *child, const char *const *argv, struct rt_errinfo *info);
+rt_err tr_child_start(struct tr_child *child, const char *const *argv, struct rt_errinfo *info);
 /* Copies the output that is available now to the log. */
 void tr_child_read(struct tr_child *child);
 /* Returns true, once, when the child has ended. `status` is then set, and all output is in the

@@ -11,7 +11,6 @@
 #ifndef CMD_TROUPE_CLUSTER_HASHES_H
 #define CMD_TROUPE_CLUSTER_HASHES_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -44,8 +43,7 @@ void tr_hashes_init(struct tr_hashes *hashes, uint64_t node, size_t count);
 void tr_hashes_done(struct tr_hashes *hashes);
 /* Stores the hashes of a node's JSON response. After tr_hashes_question, only the shards in that
  * request are updated. Returns RT_E_PROTO if the response is malformed. */
-RT_NODISCARD rt_err tr_hashes_read(
-	struct tr_hashes *hashes, struct rt_bytes json, struct rt_errinfo *info);
+rt_err tr_hashes_read(struct tr_hashes *hashes, struct rt_bytes json, struct rt_errinfo *info);
 
 /* Builds the second request for the node `of`: {"upto":[{"shard":,"upto":},...]}, with the end of
  * the shortest replica for each shard in which this node's replica is longer. Returns false if

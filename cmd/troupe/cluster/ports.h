@@ -25,7 +25,7 @@ struct tr_ports {
 /* Fills out[0..count). If `base` is 0, uses the ports saved in the file, or free ports; otherwise
  * uses base, base + 1, and so on. Returns RT_E_IO if the file cannot be read or written, and
  * RT_E_FULL if a requested port is in use or no port is free. */
-RT_NODISCARD rt_err tr_ports_assign(const char *file, size_t count, uint64_t base,
-	struct tr_ports *out, struct rt_errinfo *info);
+rt_err tr_ports_assign(const char *file, size_t count, uint64_t base, struct tr_ports *out,
+	struct rt_errinfo *info);
 
 #endif

@@ -11,7 +11,6 @@
 #define CMD_TROUPE_CLUSTER_TOPOLOGY_H
 
 #include <jansson.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "runtime/base/bytes.h"
@@ -65,8 +64,7 @@ struct tr_topology {
 
 /* Parses a status. Returns RT_E_PROTO, with the missing or invalid field in info, if it is
  * malformed. */
-RT_NODISCARD rt_err tr_topology_read(
-	struct rt_bytes json, struct tr_topology *out, struct rt_errinfo *info);
+rt_err tr_topology_read(struct rt_bytes json, struct tr_topology *out, struct rt_errinfo *info);
 /* Frees the topology. Does nothing for a zeroed struct. */
 void tr_topology_done(struct tr_topology *topology);
 

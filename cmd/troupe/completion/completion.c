@@ -14,7 +14,6 @@
 #include "cmd/troupe/access/endpoint.h"
 #include "cmd/troupe/access/escape.h"
 #include "cmd/troupe/commands.h"
-#include "cmd/troupe/embed.h"
 #include "cmd/troupe/flags.h"
 #include "cmd/troupe/terminal.h"
 #include "cmd/trouped/config/config_table.h"
@@ -25,9 +24,15 @@
 #define NAMES_MAX  1000u
 #define WORD_MAX   512u
 
-TR_EMBED(tr_completion_bash, "completion/troupe.bash");
-TR_EMBED(tr_completion_zsh, "completion/troupe.zsh");
-TR_EMBED(tr_completion_fish, "completion/troupe.fish");
+static const char tr_completion_bash[] = {
+#embed "troupe.bash" suffix(, 0)
+};
+static const char tr_completion_zsh[] = {
+#embed "troupe.zsh" suffix(, 0)
+};
+static const char tr_completion_fish[] = {
+#embed "troupe.fish" suffix(, 0)
+};
 
 enum tr_exit tr_completion(const struct tr_options *options)
 {

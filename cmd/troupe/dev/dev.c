@@ -22,7 +22,6 @@
 #include "cmd/troupe/cluster/child.h"
 #include "cmd/troupe/commands.h"
 #include "cmd/troupe/dev/sources.h"
-#include "cmd/troupe/embed.h"
 #include "cmd/troupe/terminal.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
@@ -34,7 +33,9 @@
 #define GRACE_MS     5000u
 #define URL_MAX      256u
 
-TR_EMBED(tr_dev_jvm, "dev/jvm.sh");
+static const char tr_dev_jvm[] = {
+#embed "jvm.sh" suffix(, 0)
+};
 
 struct dev {
 	const struct tr_options *options;

@@ -5,20 +5,41 @@
 #include <sys/stat.h>
 
 #include "cmd/troupe/commands.h"
-#include "cmd/troupe/embed.h"
 #include "cmd/troupe/terminal.h"
 
-TR_EMBED(tr_init_app_py, "dev/templates/python/app.py");
-TR_EMBED(tr_init_test_py, "dev/templates/python/test_app.py");
-TR_EMBED(tr_init_app_ts, "dev/templates/typescript/app.ts");
-TR_EMBED(tr_init_counter_ts, "dev/templates/typescript/counter.ts");
-TR_EMBED(tr_init_test_ts, "dev/templates/typescript/counter.test.ts");
-TR_EMBED(tr_init_tsconfig, "dev/templates/typescript/tsconfig.json");
-TR_EMBED(tr_init_app_java, "dev/templates/java/App.java");
-TR_EMBED(tr_init_counter_java, "dev/templates/java/Counter.java");
-TR_EMBED(tr_init_test_java, "dev/templates/java/CounterTest.java");
-TR_EMBED(tr_init_pom, "dev/templates/java/pom.xml");
-TR_EMBED(tr_init_gradle, "dev/templates/java/build.gradle");
+static const char tr_init_app_py[] = {
+#embed "templates/python/app.py" suffix(, 0)
+};
+static const char tr_init_test_py[] = {
+#embed "templates/python/test_app.py" suffix(, 0)
+};
+static const char tr_init_app_ts[] = {
+#embed "templates/typescript/app.ts" suffix(, 0)
+};
+static const char tr_init_counter_ts[] = {
+#embed "templates/typescript/counter.ts" suffix(, 0)
+};
+static const char tr_init_test_ts[] = {
+#embed "templates/typescript/counter.test.ts" suffix(, 0)
+};
+static const char tr_init_tsconfig[] = {
+#embed "templates/typescript/tsconfig.json" suffix(, 0)
+};
+static const char tr_init_app_java[] = {
+#embed "templates/java/App.java" suffix(, 0)
+};
+static const char tr_init_counter_java[] = {
+#embed "templates/java/Counter.java" suffix(, 0)
+};
+static const char tr_init_test_java[] = {
+#embed "templates/java/CounterTest.java" suffix(, 0)
+};
+static const char tr_init_pom[] = {
+#embed "templates/java/pom.xml" suffix(, 0)
+};
+static const char tr_init_gradle[] = {
+#embed "templates/java/build.gradle" suffix(, 0)
+};
 
 struct template_file {
 	const char *name, *text;

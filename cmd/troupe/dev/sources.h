@@ -9,7 +9,6 @@
 #ifndef CMD_TROUPE_DEV_SOURCES_H
 #define CMD_TROUPE_DEV_SOURCES_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define TR_SOURCES_MAX 20000u       /* the most directory entries that are scanned */

@@ -33,15 +33,14 @@ void tr_history_free(struct tr_history *history);
 
 /* Adds a copy of an encoded event. Events with the same `command_id`, time and metadata belong to
  * one command. This function and those below fail only if the temporary file does. */
-RT_NODISCARD rt_err tr_history_add(
+rt_err tr_history_add(
 	struct tr_history *history, const struct pr_event *event, struct rt_errinfo *info);
 /* Starts a pass over the events. No event may be added afterwards. */
-RT_NODISCARD rt_err tr_history_rewind(struct tr_history *history, struct rt_errinfo *info);
+rt_err tr_history_rewind(struct tr_history *history, struct rt_errinfo *info);
 /* Reads the next event, which is valid until the next call. Skips repeated lines, and reports gaps
  * and contradictions as problems. Returns RT_E_NOTFOUND at the end. */
-RT_NODISCARD rt_err tr_history_next(
-	struct tr_history *history, struct pr_event *out, struct rt_errinfo *info);
+rt_err tr_history_next(struct tr_history *history, struct pr_event *out, struct rt_errinfo *info);
 /* Makes later passes return the events by their times, as far as each entity's order allows. */
-RT_NODISCARD rt_err tr_history_order_by_time(struct tr_history *history, struct rt_errinfo *info);
+rt_err tr_history_order_by_time(struct tr_history *history, struct rt_errinfo *info);
 
 #endif

@@ -36,12 +36,12 @@ struct tr_lines {
 };
 
 /* Takes ownership of the descriptor, even on failure. Fails as cmd_text_file_open_stream does. */
-RT_NODISCARD rt_err tr_lines_open(struct tr_lines *lines, int descriptor, struct rt_errinfo *info);
+rt_err tr_lines_open(struct tr_lines *lines, int descriptor, struct rt_errinfo *info);
 void tr_lines_close(struct tr_lines *lines);
 /* Appends the next line to the text. Returns false at the end of the input. */
 bool tr_lines_append(struct tr_lines *lines);
 /* Returns an error if the input could not be read completely. Call it after the last line. */
-RT_NODISCARD rt_err tr_lines_check(const struct tr_lines *lines, struct rt_errinfo *info);
+rt_err tr_lines_check(const struct tr_lines *lines, struct rt_errinfo *info);
 /* Returns the share of a file that has been read, from 0 to 1, or -1 for a pipe. */
 double tr_lines_share(const struct tr_lines *lines);
 /* Returns true if a program may still be writing the file. Call it after the last line. */

@@ -20,8 +20,7 @@ struct tr_renames {
 };
 
 /* Reads the value of --map, which may be NULL. Call tr_renames_done whatever the result. */
-RT_NODISCARD rt_err tr_renames_init(
-	struct tr_renames *renames, const char *option, struct rt_errinfo *info);
+rt_err tr_renames_init(struct tr_renames *renames, const char *option, struct rt_errinfo *info);
 void tr_renames_done(struct tr_renames *renames);
 /* Changes the event's type, name, data and metadata, which are valid until the next call. */
 void tr_renames_apply(struct tr_renames *renames, struct pr_event *event);

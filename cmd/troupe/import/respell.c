@@ -108,9 +108,9 @@ static void respell_value(struct respelling *all, struct ac_form form,
 	pr_buffer_str(&all->out, parts.has_keys ? "{" : "[");
 	for (size_t i = 0; pr_json_parts_next(&parts); i++) {
 		const struct ac_form inner =
-			shape != NULL             ? ac_form_of(form.type,
-							    ac_shape_field(shape, respell_text(all, parts.key)))
-			: !has_items              ? unknown
+			shape != NULL ? ac_form_of(form.type,
+						ac_shape_field(shape, respell_text(all, parts.key)))
+			: !has_items  ? unknown
 			: i < form.field->n_tuple ? ac_form_of(form.type, form.field->tuple[i])
 						  : ac_form_item(form);
 		all->key = shape != NULL ? parts.key : all->key;

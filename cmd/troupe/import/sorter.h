@@ -21,12 +21,12 @@ struct tr_sorter *tr_sorter_new(const char *directory, size_t run_bytes);
 void tr_sorter_free(struct tr_sorter *sorter);
 
 /* Copies an entry. Returns RT_E_IO if the temporary file cannot be written. */
-RT_NODISCARD rt_err tr_sorter_add(struct tr_sorter *sorter, struct rt_bytes key,
-	struct rt_bytes value, struct rt_errinfo *info);
+rt_err tr_sorter_add(struct tr_sorter *sorter, struct rt_bytes key, struct rt_bytes value,
+	struct rt_errinfo *info);
 /* Starts reading at the first entry. May be called again, but no entry may be added afterwards. */
-RT_NODISCARD rt_err tr_sorter_rewind(struct tr_sorter *sorter, struct rt_errinfo *info);
+rt_err tr_sorter_rewind(struct tr_sorter *sorter, struct rt_errinfo *info);
 /* Reads the next entry, which is valid until the next call. Returns RT_E_NOTFOUND at the end. */
-RT_NODISCARD rt_err tr_sorter_next(struct tr_sorter *sorter, struct rt_bytes *out_key,
+rt_err tr_sorter_next(struct tr_sorter *sorter, struct rt_bytes *out_key,
 	struct rt_bytes *out_value, struct rt_errinfo *info);
 
 #endif

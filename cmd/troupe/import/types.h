@@ -28,8 +28,7 @@ void tr_types_free(struct tr_types *types);
  * call. A version of 0 becomes the event's only version. Returns RT_E_INVAL if the event does not
  * match its declaration; `info` then begins with the field. Returns RT_E_UNAVAILABLE after
  * reporting a failed call to the cluster; tr_types_exit then has the exit code. */
-RT_NODISCARD rt_err tr_types_encode(
-	struct tr_types *types, struct pr_event *event, struct rt_errinfo *info);
+rt_err tr_types_encode(struct tr_types *types, struct pr_event *event, struct rt_errinfo *info);
 enum tr_exit tr_types_exit(const struct tr_types *types);
 /* Returns true if workers run the type of an accepted event or, for an empty name, any such type. */
 bool tr_types_has_workers(const struct tr_types *types, struct rt_bytes name);

@@ -8,7 +8,6 @@
 #define CMD_TROUPE_PROJECTION_STATUS_H
 
 #include <jansson.h>
-#include <stdbool.h>
 
 #include "runtime/base/bytes.h"
 #include "runtime/base/err.h"
@@ -44,8 +43,7 @@ struct tr_model_list {
 
 /* Parses {"projections":[...]}, or the object of a single projection. Returns RT_E_PROTO for
  * anything else. */
-RT_NODISCARD rt_err tr_model_list_read(
-	struct rt_bytes json, struct tr_model_list *out, struct rt_errinfo *info);
+rt_err tr_model_list_read(struct rt_bytes json, struct tr_model_list *out, struct rt_errinfo *info);
 void tr_model_list_done(struct tr_model_list *models);
 
 #endif

@@ -22,8 +22,7 @@ void tr_projection_bar(const struct tr_rebuild *rebuild, uint32_t width, struct 
 
 /* Formats the response {"count":n,"parked":[...]} as a table. Returns RT_E_PROTO if the JSON has
  * another form. */
-RT_NODISCARD rt_err tr_parked_table(
-	struct rt_bytes json, struct pr_buffer *out, struct rt_errinfo *info);
+rt_err tr_parked_table(struct rt_bytes json, struct pr_buffer *out, struct rt_errinfo *info);
 /* Appends a line, starting with `label`, for each worker in the "owners" array of a projection or
  * process manager. */
 void tr_owners_add(const json_t *owners, const char *label, struct pr_buffer *out);

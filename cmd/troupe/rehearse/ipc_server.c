@@ -29,7 +29,7 @@ rt_err tr_ipc_server_open(struct tr_ipc_server *server, const char *path, struct
 	}
 	if (bind(server->listener, (struct sockaddr *)&address, sizeof(address)) != 0 ||
 		listen(server->listener, TR_PEERS_MAX) != 0) {
-		rt_errinfo_set(info, RT_E_IO, "cannot listen at %s: %m", path);
+		(void)rt_errinfo_set(info, RT_E_IO, "cannot listen at %s: %m", path);
 		close(server->listener);
 		return RT_E_IO;
 	}

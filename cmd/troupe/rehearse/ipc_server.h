@@ -33,8 +33,7 @@ struct tr_ipc_server {
 };
 
 /* Listens at `path`. Set the callbacks first. After a failure there is nothing to close. */
-RT_NODISCARD rt_err tr_ipc_server_open(
-	struct tr_ipc_server *server, const char *path, struct rt_errinfo *info);
+rt_err tr_ipc_server_open(struct tr_ipc_server *server, const char *path, struct rt_errinfo *info);
 /* Closes all connections, without calling `closed`. */
 void tr_ipc_server_disconnect(struct tr_ipc_server *server);
 void tr_ipc_server_close(struct tr_ipc_server *server);

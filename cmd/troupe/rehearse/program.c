@@ -142,7 +142,7 @@ static void program_take_results(struct tr_program *program, const Troupe__Work_
 	}
 	tr_buffer_add(results, rt_bytes_of(work->results.data, work->results.len));
 	if (results->size > RESULTS_MAX) {
-		rt_errinfo_set(&program->failure, RT_E_FULL,
+		(void)rt_errinfo_set(&program->failure, RT_E_FULL,
 			"%s sends more than %u MiB of states at once", program->name,
 			RESULTS_MAX >> 20);
 	} else if (!work->more) {
@@ -184,7 +184,7 @@ static Troupe__Work__Hello *hello_read(const struct pr_call *call, struct rt_err
 		&troupe__work__hello__descriptor, NULL, call->json ? packed : call->payload);
 	rt_bytes_free(packed);
 	if (hello == NULL || hello->n_types == 0 || hello->n_types > AC_TYPES_MAX) {
-		rt_errinfo_set(
+		(void)rt_errinfo_set(
 			info, RT_E_INVAL, "expected a Hello with 1 to %u types", AC_TYPES_MAX);
 		troupe__work__hello__free_unpacked(hello, NULL);
 		return NULL;
@@ -210,7 +210,7 @@ static bool program_take_hello(struct tr_program *program, const struct pr_call 
 		}
 	}
 	if (!good) {
-		rt_errinfo_set(&program->failure, RT_E_INVAL,
+		(void)rt_errinfo_set(&program->failure, RT_E_INVAL,
 			"no node would accept the types of %s: %s", program->name, info.text);
 	} else if (program->hello == NULL) {
 		program->hello = hello;
@@ -328,7 +328,7 @@ static void program_restart(struct tr_program *program, const char *how)
 	program_end_session(program);
 	program->lost = false;
 	if (++program->restarts > RESTARTS_MAX) {
-		rt_errinfo_set(&program->failure, RT_E_IO,
+		(void)rt_errinfo_set(&program->failure, RT_E_IO,
 			"%s, and has been started %u times; the rehearsal is incomplete", text,
 			program->restarts);
 	} else if (tr_subprocess_start(&program->process, program->argv, &info) != RT_OK) {
@@ -345,7 +345,7 @@ static void program_has_ended(struct tr_program *program)
 	if (program->hello != NULL) {
 		program_restart(program, how);
 	} else {
-		rt_errinfo_set(&program->failure, RT_E_INVAL,
+		(void)rt_errinfo_set(&program->failure, RT_E_INVAL,
 			"%s %s before it connected as a worker", program->name, how);
 	}
 }
@@ -359,7 +359,7 @@ static void program_check_time(struct tr_program *program)
 		asked_ms > program->timeout_ms ? asked_ms : program->timeout_ms;
 	const bool owes = program_batches_in_flight(program) > 0 || program->poll_count == 0;
 	if (program->peer == NULL && silent_ms > program->timeout_ms) {
-		rt_errinfo_set(&program->failure, RT_E_IO,
+		(void)rt_errinfo_set(&program->failure, RT_E_IO,
 			"%s has not connected as a worker within %g s. %s", program->name,
 			(double)program->timeout_ms / 1000,
 			program->refused_calls

@@ -86,8 +86,8 @@ struct tr_program {
 
 /* Starts the program with the arguments `words`, which are borrowed. Call tr_program_stop even if
  * this fails. */
-RT_NODISCARD rt_err tr_program_start(struct tr_program *program, const char *const *words,
-	size_t word_count, const char *socket_path, struct rt_errinfo *info);
+rt_err tr_program_start(struct tr_program *program, const char *const *words, size_t word_count,
+	const char *socket_path, struct rt_errinfo *info);
 /* Stops the program. The `done` callbacks of its pending turns are not called. */
 void tr_program_stop(struct tr_program *program);
 

@@ -62,7 +62,7 @@ struct tr_replay {
 		uint64_t same_seq, bytes;
 		bool bisecting;
 		struct tr_divergence first, last;
-	} * search;
+	} *search;
 };
 STAILQ_HEAD(tr_replay_list, tr_replay);
 

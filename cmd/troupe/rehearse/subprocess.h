@@ -26,7 +26,7 @@ struct tr_subprocess {
 
 /* Initializes the struct. `name` is put before each line of the process's output. */
 void tr_subprocess_init(struct tr_subprocess *process, const char *name, bool verbose);
-RT_NODISCARD rt_err tr_subprocess_start(
+rt_err tr_subprocess_start(
 	struct tr_subprocess *process, const char *const *argv, struct rt_errinfo *info);
 /* Sends the signal, unless it is 0, waits up to grace_ms for the process to end, and kills its
  * group. Returns false if the process itself had to be killed. */

@@ -21,7 +21,7 @@ struct replicas {
 		json_t *seen; /* the last response; NULL before the first */
 		bool silent;
 		bool denied; /* it is silent because it has denied access */
-	} * nodes;           /* one for each member */
+	} *nodes;            /* one for each member */
 };
 
 static enum tr_exit replicas_open(const struct tr_options *options, struct replicas *out)

@@ -17,10 +17,7 @@
 #include "runtime/base/clock.h"
 #include "runtime/base/text.h"
 
-#define COUNT(field, label)                                    \
-	{                                                      \
-		offsetof(Troupe__Sweeps__Counts, field), label \
-	}
+#define COUNT(field, label) {offsetof(Troupe__Sweeps__Counts, field), label}
 static const struct {
 	size_t at;
 	const char *label;

@@ -34,8 +34,7 @@ struct tr_addresses {
 
 /* Initializes the list from comma-separated URLs. Returns RT_E_INVAL, with the reason in info, if a
  * URL is invalid. */
-RT_NODISCARD rt_err tr_addresses_init(
-	struct tr_addresses *addresses, const char *urls, struct rt_errinfo *info);
+rt_err tr_addresses_init(struct tr_addresses *addresses, const char *urls, struct rt_errinfo *info);
 /* Updates the list from the nodes named in a packed Turns message. Returns true if an address was
  * added or removed. */
 bool tr_addresses_learn(struct tr_addresses *addresses, struct rt_bytes turns);

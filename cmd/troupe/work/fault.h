@@ -46,6 +46,6 @@ void tr_fault_reset_timer(void);
 const char *tr_fault_text(void);
 /* Logs the stack trace and then the fault's description, and exits with TR_EXIT_RESTART. If the
  * same fault keeps recurring, most repeats are not logged. */
-RT_NORETURN void tr_fault_end(void);
+[[noreturn]] void tr_fault_end(void);
 
 #endif

@@ -31,8 +31,7 @@ struct tr_probes {
 };
 
 /* Listens at HOST:PORT. Returns RT_E_INVAL for a malformed address, or RT_E_IO. */
-RT_NODISCARD rt_err tr_probes_listen(
-	struct tr_probes *probes, const char *address, struct rt_errinfo *info);
+rt_err tr_probes_listen(struct tr_probes *probes, const char *address, struct rt_errinfo *info);
 /* Serves the sockets that poll() has reported. It does not block. */
 void tr_probes_serve(struct tr_probes *probes, const struct tr_health *health);
 

@@ -226,7 +226,8 @@ static ProtobufCMessage *turn_payload(
 	if (message == NULL) {
 		struct rt_errinfo info = {0};
 		if (pr_validate(descriptor, payload, &info) == RT_OK) {
-			rt_errinfo_set(&info, RT_E_PROTO, "payload is not a %s", descriptor->name);
+			(void)rt_errinfo_set(
+				&info, RT_E_PROTO, "payload is not a %s", descriptor->name);
 		}
 		turn_fail(turn, TROUPE_BAD_REQUEST, info.text);
 	}

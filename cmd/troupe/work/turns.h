@@ -35,9 +35,9 @@ void tr_turns_done(struct tr_turns *turns);
 /* Runs the turns of a packed Turns message, and appends the packed Results to `results`. Returns
  * false if the message is malformed; the session must then be closed without the usual closing call
  * (BYE) to the node. */
-RT_NODISCARD bool tr_turns_take(struct tr_turns *turns, uint32_t session, struct rt_bytes message,
+[[nodiscard]] bool tr_turns_take(struct tr_turns *turns, uint32_t session, struct rt_bytes message,
 	struct tr_buffer *results, struct tr_batch *out);
 /* The `failed` callback to pass to tr_fault_watch. */
-RT_NORETURN void tr_turns_failed(void);
+[[noreturn]] void tr_turns_failed(void);
 
 #endif

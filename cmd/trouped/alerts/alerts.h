@@ -76,8 +76,7 @@ struct td_alerts_options {
 struct td_alerts *td_alerts_new(const struct td_alerts_options *options);
 /* Starts the thread that checks the node. `url` is the node's advertised RPC URL, which the alerts'
  * commands name; it is copied. Returns RT_E_NOMEM if the thread cannot be started. */
-RT_NODISCARD rt_err td_alerts_start(
-	struct td_alerts *alerts, const char *url, struct rt_errinfo *info);
+rt_err td_alerts_start(struct td_alerts *alerts, const char *url, struct rt_errinfo *info);
 /* Stops the checks. With on_purpose, the other nodes are told of the planned stop, and wait a
  * minute before they report this node as down. Stop and free both accept NULL. */
 void td_alerts_stop(struct td_alerts *alerts, bool on_purpose);

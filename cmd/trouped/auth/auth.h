@@ -42,7 +42,7 @@ struct td_auth_options {
 };
 
 /* Creates the module and starts its thread. Fails as td_client_open does. */
-RT_NODISCARD rt_err td_auth_open(
+rt_err td_auth_open(
 	const struct td_auth_options *options, struct td_auth **out, struct rt_errinfo *info);
 /* Flushes the remaining audit entries and stops calling the cluster. Call it before the node
  * stops. */
@@ -118,7 +118,7 @@ void td_auth_describe(struct td_auth *auth, const struct td_caller *caller, stru
  * call must be set. Returns the call to submit, which is either `call` or a wrapper around it;
  * neither may be changed afterwards. Returns NULL if this module responds itself, possibly before
  * it returns. In both cases call->done runs exactly once. */
-RT_NODISCARD struct ac_call *td_auth_admit(
+[[nodiscard]] struct ac_call *td_auth_admit(
 	struct td_auth *auth, const struct td_caller *caller, struct ac_call *call);
 #define TD_RATE_TEXT 160u
 /* Counts one call against the token's rate limit ahead of the work that leads to the call, and sets

@@ -236,7 +236,7 @@ static enum td_auth_result authenticate_look_up(struct td_auth *auth,
 	uv_mutex_unlock(&auth->thread.lock);
 	return principal != NULL ? authenticate_accept(principal, out, refusal)
 	       : !waited         ? TD_AUTH_PENDING
-	       : sure            ? authenticate_refuse_unknown(refusal)
+	       : sure ? authenticate_refuse_unknown(refusal)
 		      : authenticate_refuse(refusal, TROUPE__CODE__CODE_UNAVAILABLE, UNSURE_MS,
 				"this node does not know the token, and cannot reach the cluster "
 				"to look it up; retry later");

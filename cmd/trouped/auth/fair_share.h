@@ -37,7 +37,7 @@ struct td_principal *td_share_owner(const struct td_caller *caller);
 /* Charges `amount` of a resource, whose total size is `capacity`, to the owner. Returns false, and
  * charges nothing, if that would exceed the token's share. A token that holds none of the resource
  * is never rejected. */
-RT_NODISCARD bool td_share_take(
+[[nodiscard]] bool td_share_take(
 	struct td_principal *owner, enum td_share share, uint64_t amount, uint64_t capacity);
 /* Charges `amount` of a resource to the owner, even if that exceeds the token's share. */
 void td_share_add(struct td_principal *owner, enum td_share share, uint64_t amount);

@@ -20,8 +20,8 @@ struct td_certs; /* a NULL pointer stands for a node without TLS */
 /* Loads or creates the certificate and starts the renewal thread. Sets *out to NULL if TLS is off.
  * `feed` holds the comma-separated URLs of members; it and `config` are borrowed until
  * td_certs_free. A joining node may still have no certificate when this returns. */
-RT_NODISCARD rt_err td_certs_open(const struct td_config *config, const char *feed,
-	struct td_certs **out, struct rt_errinfo *info);
+rt_err td_certs_open(const struct td_config *config, const char *feed, struct td_certs **out,
+	struct rt_errinfo *info);
 struct rt_tls *td_certs_tls(const struct td_certs *certs);
 struct sh_node_keys td_certs_for_node(struct td_certs *certs);
 /* Sets the response of the CLUSTER calls "authority" and "certify", without completing the call.
@@ -37,7 +37,7 @@ void td_certs_attach(struct td_certs *certs, struct sh_node *node);
  * certificate's CA to the cluster. Returns RT_E_AGAIN if that is still in progress, RT_E_VERSION if
  * other nodes must be upgraded first, and RT_E_INVAL, with the reason in `info`, if the cluster
  * refused. */
-RT_NODISCARD rt_err td_certs_ready(struct td_certs *certs, struct rt_errinfo *info);
+rt_err td_certs_ready(struct td_certs *certs, struct rt_errinfo *info);
 /* Copies the fingerprint of the CA certificate to `out`. Returns false if the node has no
  * certificate yet. */
 bool td_certs_fingerprint(struct td_certs *certs, char out[RT_TLS_FINGERPRINT]);

@@ -75,19 +75,19 @@ struct td_certs {
 /* ---- certs.c ---- */
 /* Reads a whole file and adds a NUL after its contents. Release *out with td_certs_wipe. Returns
  * RT_E_NOTFOUND if the file does not exist. */
-RT_NODISCARD rt_err td_certs_read(const char *path, struct rt_bytes *out, struct rt_errinfo *info);
+rt_err td_certs_read(const char *path, struct rt_bytes *out, struct rt_errinfo *info);
 void td_certs_wipe(struct rt_bytes bytes);
 /* Read and write the file `name` in DATA/tls/. Loading sets *out to NULL if the file does not
  * exist; free the text with rt_secret_free. */
-RT_NODISCARD rt_err td_certs_load(
+rt_err td_certs_load(
 	const struct td_certs *certs, const char *name, char **out, struct rt_errinfo *info);
-RT_NODISCARD rt_err td_certs_save(
+rt_err td_certs_save(
 	const struct td_certs *certs, const char *name, const char *text, struct rt_errinfo *info);
 /* Describes the certificate that `tls` presents. The result is all zero if there is none. */
 struct rt_certificate_info td_certs_facts(struct rt_tls *tls);
 /* Makes the node present this certificate from now on. Expiry warnings start warn_before_ms before
  * the certificate expires. */
-RT_NODISCARD rt_err td_certs_install(struct td_certs *certs, const struct rt_tls_settings *settings,
+rt_err td_certs_install(struct td_certs *certs, const struct rt_tls_settings *settings,
 	uint64_t warn_before_ms, struct rt_errinfo *info);
 /* Returns the earliest expiry of the certificate and its CAs, in Unix milliseconds. The caller
  * holds thread.lock. */
@@ -97,12 +97,11 @@ uint64_t td_certs_expires_ms(const struct td_certs *certs);
 bool td_certs_warning(const struct td_certs *certs, char *out, size_t capacity);
 
 /* ---- cluster_ca.c, cert_file_reload.c; the caller holds refresh_lock ---- */
-RT_NODISCARD rt_err td_cluster_ca_open(struct td_certs *certs, struct rt_errinfo *info);
-RT_NODISCARD rt_err td_cluster_ca_refresh(struct td_certs *certs, struct rt_errinfo *info);
+rt_err td_cluster_ca_open(struct td_certs *certs, struct rt_errinfo *info);
+rt_err td_cluster_ca_refresh(struct td_certs *certs, struct rt_errinfo *info);
 /* Saves and starts to use the CA that a member has sent. If `authority` is NULL, creates a CA
  * unless the node already has one. */
-RT_NODISCARD rt_err td_cluster_ca_adopt(
-	struct td_certs *certs, const char *authority, struct rt_errinfo *info);
-RT_NODISCARD rt_err td_cert_files_refresh(struct td_certs *certs, struct rt_errinfo *info);
+rt_err td_cluster_ca_adopt(struct td_certs *certs, const char *authority, struct rt_errinfo *info);
+rt_err td_cert_files_refresh(struct td_certs *certs, struct rt_errinfo *info);
 
 #endif

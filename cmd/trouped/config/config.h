@@ -11,7 +11,6 @@
 #ifndef CMD_TROUPED_CONFIG_CONFIG_H
 #define CMD_TROUPED_CONFIG_CONFIG_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 
@@ -106,7 +105,7 @@ struct td_config {
  * Returns RT_E_INVAL for an invalid setting; info->text then has a message for the user that names
  * the flag or the line of the file. Returns RT_E_IO if the file cannot be read. Call td_config_done
  * whatever the result. */
-RT_NODISCARD rt_err td_config_read(
+rt_err td_config_read(
 	int argc, const char *const *argv, struct td_config *out, struct rt_errinfo *info);
 void td_config_done(struct td_config *config);
 

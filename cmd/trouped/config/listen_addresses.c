@@ -418,7 +418,7 @@ static rt_err check_http(struct td_config *config, struct rt_errinfo *info)
 	}
 	bool https = config->security.encrypts && strncasecmp(config->http, "https://", 8) == 0;
 	const char *host =
-		config->http + (https                                                 ? 8
+		config->http + (https ? 8
 				       : strncasecmp(config->http, "http://", 7) == 0 ? 7
 										      : 0);
 	int size = snprintf(url, sizeof(url), "tcp://%.*s", (int)strcspn(host, "/"), host);

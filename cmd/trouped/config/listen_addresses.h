@@ -16,7 +16,7 @@
 
 /* Fills in the defaults for config->rpc, ->cluster and ->http where they were not given. Returns
  * RT_E_INVAL if a URL is malformed or no port can be derived from the rpc URL. */
-RT_NODISCARD rt_err td_address_derive(struct td_config *config, struct rt_errinfo *info);
+rt_err td_address_derive(struct td_config *config, struct rt_errinfo *info);
 
 /* Writes the URL at which a program on this machine reaches a server that listens on `url`. A
  * wildcard host is replaced by the loopback address. */
@@ -35,6 +35,6 @@ void td_address_names(const struct td_config *config, struct rt_hostnames *out);
 /* Validates all listen, join and advertised addresses. Returns RT_E_INVAL if one is not a URL, if
  * other machines could reach one without TLS and tokens and --insecure-listen-anywhere is not set,
  * or if a wildcard address would have to be advertised. */
-RT_NODISCARD rt_err td_address_check(struct td_config *config, struct rt_errinfo *info);
+rt_err td_address_check(struct td_config *config, struct rt_errinfo *info);
 
 #endif

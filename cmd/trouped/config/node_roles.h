@@ -15,10 +15,10 @@
 
 /* Sets config->writes, ->views, ->effects.on and ->no_projections from the settings, and the
  * default for config->view. Returns RT_E_INVAL for an unknown role. */
-RT_NODISCARD rt_err td_role_derive(struct td_config *config, struct rt_errinfo *info);
+rt_err td_role_derive(struct td_config *config, struct rt_errinfo *info);
 
 /* Returns RT_E_INVAL if a setting contradicts the node's roles, or if --view or --feed is not a
  * valid URL. */
-RT_NODISCARD rt_err td_role_check(const struct td_config *config, struct rt_errinfo *info);
+rt_err td_role_check(const struct td_config *config, struct rt_errinfo *info);
 
 #endif

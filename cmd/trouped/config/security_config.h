@@ -11,9 +11,9 @@
 
 /* Parses the invitation and sets the derived flags of config->security. Returns RT_E_INVAL if a
  * security setting is invalid or contradicts another. */
-RT_NODISCARD rt_err td_security_derive(struct td_config *config, struct rt_errinfo *info);
+rt_err td_security_derive(struct td_config *config, struct rt_errinfo *info);
 /* Validates and normalizes --allowed-hosts and --allowed-origins, after td_security_derive. */
-RT_NODISCARD rt_err td_security_check_origins(struct td_config *config, struct rt_errinfo *info);
+rt_err td_security_check_origins(struct td_config *config, struct rt_errinfo *info);
 /* Overwrites every access token in `text` with asterisks. */
 void td_security_mask_tokens(char *text);
 /* Masks invitations and passwords in the command line and the environment, where other users could

@@ -26,8 +26,8 @@ struct td_consumers_options {
 	struct td_client client; /* not open yet */
 };
 
-RT_NODISCARD rt_err td_consumers_open(const struct td_consumers_options *options,
-	struct td_consumers **out, struct rt_errinfo *info);
+rt_err td_consumers_open(const struct td_consumers_options *options, struct td_consumers **out,
+	struct rt_errinfo *info);
 /* td_consumers_stop ends the `troupe projection` calls in progress and rejects later ones;
  * td_consumers_free also frees the object. Both accept NULL. */
 void td_consumers_stop(struct td_consumers *consumers);

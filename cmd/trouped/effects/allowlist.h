@@ -18,8 +18,7 @@ struct td_allowlist {
 
 /* Adds comma-separated patterns (host_pattern.h) to the list. Returns RT_E_INVAL, and names the
  * pattern, if one is malformed. */
-RT_NODISCARD rt_err td_allowlist_add(
-	struct td_allowlist *allow, const char *list, struct rt_errinfo *info);
+rt_err td_allowlist_add(struct td_allowlist *allow, const char *list, struct rt_errinfo *info);
 void td_allowlist_done(struct td_allowlist *allow);
 
 bool td_allowlist_has(const struct td_allowlist *allow, const struct td_target *target);

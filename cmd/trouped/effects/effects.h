@@ -37,16 +37,15 @@ struct td_effects_options {
 };
 
 /* Validates one value of --effects-allow. Returns RT_E_INVAL if it is malformed. */
-RT_NODISCARD rt_err td_effects_check(const char *allow, struct rt_errinfo *info);
+rt_err td_effects_check(const char *allow, struct rt_errinfo *info);
 
 /* Creates the module without starting its thread. Returns RT_E_INVAL or RT_E_IO if a setting is
  * invalid or a file cannot be used. */
-RT_NODISCARD rt_err td_effects_new(
+rt_err td_effects_new(
 	const struct td_effects_options *options, struct td_effects **out, struct rt_errinfo *info);
 /* Starts the thread that sends effects. Pass 0 as shard_count if the number of shards is not known
  * yet. Returns RT_E_NOMEM if the thread cannot be started. */
-RT_NODISCARD rt_err td_effects_start(
-	struct td_effects *effects, uint32_t shard_count, struct rt_errinfo *info);
+rt_err td_effects_start(struct td_effects *effects, uint32_t shard_count, struct rt_errinfo *info);
 /* Stops sending effects and releases the leases. This function and the later ones accept NULL. */
 void td_effects_stop(struct td_effects *effects);
 void td_effects_free(struct td_effects *effects);

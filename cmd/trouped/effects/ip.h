@@ -9,7 +9,6 @@
 #ifndef CMD_TROUPED_EFFECTS_IP_H
 #define CMD_TROUPED_EFFECTS_IP_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/socket.h>
 

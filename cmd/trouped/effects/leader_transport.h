@@ -38,7 +38,7 @@ struct td_transport *td_transport_local(
 /* Creates a transport that connects to any one of the nodes at the comma-separated `urls`, with the
  * token and the CA from the environment. Returns RT_E_INVAL if a URL, the token or the CA is
  * invalid. */
-RT_NODISCARD rt_err td_transport_remote(
+rt_err td_transport_remote(
 	uv_loop_t *loop, const char *urls, struct td_transport **out, struct rt_errinfo *info);
 
 #endif

@@ -72,7 +72,7 @@ struct td_secrets_file {
 /* Loads the file. Returns RT_E_IO if it cannot be read or is open to all users, and RT_E_INVAL if
  * it is malformed. Secrets for a destination that is not in `allow`, which is borrowed, cause a
  * warning. Call td_secrets_file_done whatever the result. */
-RT_NODISCARD rt_err td_secrets_file_init(struct td_secrets_file *file, const char *path,
+rt_err td_secrets_file_init(struct td_secrets_file *file, const char *path,
 	const struct td_allowlist *allow, struct rt_errinfo *info);
 void td_secrets_file_done(struct td_secrets_file *file);
 /* Reloads the file if it has changed. If that fails, the previous secrets stay in effect. */

@@ -16,7 +16,6 @@
 #ifndef CMD_TROUPED_EFFECTS_URL_CIRCUIT_BREAKERS_H
 #define CMD_TROUPED_EFFECTS_URL_CIRCUIT_BREAKERS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/queue.h>
 

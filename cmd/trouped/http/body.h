@@ -20,16 +20,16 @@ void td_body_too_large(struct td_request *request, uint64_t sent, uint64_t limit
 void td_body_begin(struct td_request *request);
 /* Counts `size` bytes against the memory for bodies until the request ends. Returns false, and
  * responds with 503 or 429, if the node or the token has too little left. */
-RT_NODISCARD bool td_body_reserve(struct td_request *request, size_t size);
+[[nodiscard]] bool td_body_reserve(struct td_request *request, size_t size);
 /* Consumes a piece of the body. Returns false if an error response must be sent now, because the
  * rest of the body may be endless. */
-RT_NODISCARD bool td_body_feed(struct td_request *request, const char *data, size_t size);
+[[nodiscard]] bool td_body_feed(struct td_request *request, const char *data, size_t size);
 void td_body_end(struct td_request *request);
 void td_body_free(struct td_request *request);
 
 /* Parses the JSON body into the protobuf message that the route declares. Returns false if it is
  * invalid; the response then names the errors. */
-RT_NODISCARD bool td_json_body_read(struct td_request *request);
+[[nodiscard]] bool td_json_body_read(struct td_request *request);
 /* Returns true if `type`, the value of Content-Type, denotes JSON or is NULL. */
 bool td_content_type_is_json(const char *type);
 
@@ -43,7 +43,7 @@ int td_files_open(const char *dir, int flags, char **out_path);
 void td_files_sweep(const char *dir);
 /* Returns false, and responds with 403, if the caller lacks a permission that the upload route
  * requires. */
-RT_NODISCARD bool td_files_allowed(struct td_request *request);
+[[nodiscard]] bool td_files_allowed(struct td_request *request);
 void td_files_begin(struct td_request *request);
 void td_files_feed(struct td_request *request, const char *data, size_t size);
 void td_files_end(struct td_request *request);

@@ -9,8 +9,6 @@
 #ifndef CMD_TROUPED_HTTP_CORS_H
 #define CMD_TROUPED_HTTP_CORS_H
 
-#include <stdbool.h>
-
 struct pr_buffer;
 struct td_request;
 

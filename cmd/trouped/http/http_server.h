@@ -72,7 +72,7 @@ struct td_http_server_options {
 /* Listens on options->address and starts the server's thread. Returns RT_E_INVAL for a malformed
  * address, an unknown route group or an invalid route, RT_E_EXISTS if two routes collide, or
  * RT_E_IO if it cannot listen. */
-RT_NODISCARD rt_err td_http_server_open(const struct td_http_server_options *options,
+rt_err td_http_server_open(const struct td_http_server_options *options,
 	struct td_http_server **out, struct rt_errinfo *info);
 /* Returns the server's base URL with the port that was bound, such as "http://127.0.0.1:7480". The
  * string is valid until close. */

@@ -25,7 +25,7 @@ struct td_http_metrics {
 /* Creates the counters. Call it after the routes are added, and before any loop is created. */
 void td_http_metrics_init(struct td_http_server *server);
 /* Starts the metrics, if /metrics is served. Call it after the connection limits are set. */
-RT_NODISCARD rt_err td_http_metrics_start(struct td_http_server *server, struct rt_errinfo *info);
+rt_err td_http_metrics_start(struct td_http_server *server, struct rt_errinfo *info);
 
 void td_http_metrics_count_call(struct td_request *request);
 /* Counts the request's response and its latency. Further calls for the same request do nothing. */

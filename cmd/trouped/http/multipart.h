@@ -9,10 +9,7 @@
 #ifndef CMD_TROUPED_HTTP_MULTIPART_H
 #define CMD_TROUPED_HTTP_MULTIPART_H
 
-#include <stdbool.h>
 #include <stddef.h>
-
-#include "runtime/base/annot.h"
 
 /* The parser's callbacks. If either returns false, parsing ends with an error. */
 struct td_multipart_callbacks {
@@ -49,11 +46,11 @@ struct td_multipart {
 
 /* Initializes the parser from `type`, the value of Content-Type. Returns false if that is not
  * multipart/form-data or names no boundary. */
-RT_NODISCARD bool td_multipart_init(struct td_multipart *form, const char *type,
+[[nodiscard]] bool td_multipart_init(struct td_multipart *form, const char *type,
 	const struct td_multipart_callbacks *callbacks);
 /* Parses the next piece of the body. Returns false if it is malformed or a callback returned false;
  * no more may be fed then. */
-RT_NODISCARD bool td_multipart_feed(struct td_multipart *form, const char *data, size_t size);
+[[nodiscard]] bool td_multipart_feed(struct td_multipart *form, const char *data, size_t size);
 bool td_multipart_complete(const struct td_multipart *form);
 
 #endif

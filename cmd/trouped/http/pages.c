@@ -20,23 +20,14 @@
 	"connect-src 'self'"
 #define POLICY_END "; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
 
-/* The build generates pages.inc, which has a line PAGE(number, "path") for each file. */
-#define PAGE(number, path)                                                            \
-	__asm__(".section .rodata\n.balign 16\ntd_page_" #number ":\n.incbin \"" path \
-		"\"\ntd_page_end_" #number ":\n.byte 0\n.previous\n");                \
-	extern const char td_page_##number[], td_page_end_##number[];
-#include "cmd/trouped/http/pages.inc"
-#undef PAGE
-
 struct page {
-	const char *path, *begin, *end;
+	const char *path;
+	const unsigned char *data;
+	size_t size;
 };
-static const struct page pages[] = {
-#define PAGE(number, path) {path, td_page_##number, td_page_end_##number},
+/* The build generates pages.inc. It embeds each file, and defines `pages`, which ends with a NULL
+ * path. */
 #include "cmd/trouped/http/pages.inc"
-#undef PAGE
-	{NULL, NULL, NULL},
-};
 
 static const char *pages_type_of(const char *name)
 {
@@ -89,8 +80,8 @@ bool td_pages_show(struct td_request *request, const char *path)
 		return false;
 	}
 	char tag[24];
-	size_t size = (size_t)(page->end - page->begin);
-	snprintf(tag, sizeof(tag), "\"%016llx\"", (unsigned long long)rt_hash(page->begin, size));
+	snprintf(tag, sizeof(tag), "\"%016llx\"",
+		(unsigned long long)rt_hash(page->data, page->size));
 	troupe_http_header(http, "ETag", tag);
 	troupe_http_header(http, "Cache-Control", "no-cache"); /* always revalidate */
 	struct pr_buffer policy = {0};
@@ -106,7 +97,8 @@ bool td_pages_show(struct td_request *request, const char *path)
 	if (has != NULL && strstr(has, tag) != NULL) {
 		troupe_http_respond(http, 304, NULL);
 	} else {
-		troupe_http_respond_text(http, 200, pages_type_of(page->path), page->begin, size);
+		troupe_http_respond_text(
+			http, 200, pages_type_of(page->path), (const char *)page->data, page->size);
 	}
 	return true;
 }

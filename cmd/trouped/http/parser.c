@@ -10,10 +10,7 @@
 
 #define LINE_END "a header line does not end with CR LF, or is folded"
 
-#define NAME(text)                     \
-	{                              \
-		text, sizeof(text) - 1 \
-	}
+#define NAME(text) {text, sizeof(text) - 1}
 static const struct {
 	const char *name;
 	size_t size;

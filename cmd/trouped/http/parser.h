@@ -16,7 +16,6 @@
 #define CMD_TROUPED_HTTP_PARSER_H
 
 #include <http_parser.h>
-#include <stdbool.h>
 
 #include "runtime/base/arena.h"
 #include "runtime/base/bytes.h"

@@ -9,7 +9,6 @@
 #ifndef CMD_TROUPED_HTTP_PRECONDITIONS_H
 #define CMD_TROUPED_HTTP_PRECONDITIONS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define TD_VERSIONS_MAX 16u

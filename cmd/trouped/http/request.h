@@ -177,7 +177,7 @@ void td_request_serve(struct td_request *request);
 void td_request_end(struct td_request *request);
 /* Counts the request against the limit on streams from now on. Returns false, and sets a response,
  * if that limit is reached. `follows` is true for server-sent events, false for a long poll. */
-RT_NODISCARD bool td_request_count_as_stream(struct td_request *request, bool follows);
+[[nodiscard]] bool td_request_count_as_stream(struct td_request *request, bool follows);
 /* Responds with 429, because the token has used up its fair share of the resource `what`. */
 void td_limits_reject_share(struct td_request *request, const char *what);
 /* Runs the request's next step after its call has completed. The request may have ended when this

@@ -18,8 +18,7 @@ enum td_group {
 
 /* Converts a NULL-terminated list of group names to a set of enum td_group bits; a NULL list
  * selects all. Returns RT_E_INVAL for an unknown name, and `info` then lists the valid ones. */
-RT_NODISCARD rt_err td_groups_read(
-	const char *const *words, uint32_t *out, struct rt_errinfo *info);
+rt_err td_groups_read(const char *const *words, uint32_t *out, struct rt_errinfo *info);
 /* Appends the names of the route groups in `groups`, a set of enum td_group bits, as a JSON
  * array. */
 void td_groups_print(uint32_t groups, struct pr_buffer *out);

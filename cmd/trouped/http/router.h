@@ -82,7 +82,7 @@ void td_router_free(struct td_router *router);
 /* Adds a copy of *given; what it points to must outlive the router. Returns RT_E_INVAL if its
  * method or path is invalid, RT_E_EXISTS if another route matches the same requests, or RT_E_NOMEM
  * if the table is full. */
-RT_NODISCARD rt_err td_router_add(
+rt_err td_router_add(
 	struct td_router *router, const struct td_route *given, struct rt_errinfo *info);
 
 struct td_route_match {

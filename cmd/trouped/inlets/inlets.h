@@ -28,10 +28,9 @@ struct td_inlets_options {
 };
 
 /* Returns RT_E_IO or RT_E_INVAL if the file of secrets cannot be used. */
-RT_NODISCARD rt_err td_inlets_new(
+rt_err td_inlets_new(
 	const struct td_inlets_options *options, struct td_inlets **out, struct rt_errinfo *info);
-RT_NODISCARD rt_err td_inlets_start(
-	struct td_inlets *inlets, uint32_t shard_count, struct rt_errinfo *info);
+rt_err td_inlets_start(struct td_inlets *inlets, uint32_t shard_count, struct rt_errinfo *info);
 /* No call is submitted after it has returned. */
 void td_inlets_stop(struct td_inlets *inlets);
 void td_inlets_join(struct td_inlets *inlets);

@@ -69,13 +69,12 @@ static inline uint64_t td_inlet_time_ms(void)
 /* Submits the calls, and waits for all responses. The caller clears each call. */
 void td_inlets_call(struct td_inlets *inlets, struct ac_calls *calls);
 /* Calls the service. `in` has at least the kind, id and name. The caller frees *out, if it is given. */
-RT_NODISCARD rt_err td_inlets_ask(struct td_inlets *inlets, struct pr_call in,
-	const Troupe__Inlets__Ask *ask, Troupe__Inlets__Listing **out, struct rt_errinfo *info);
+rt_err td_inlets_ask(struct td_inlets *inlets, struct pr_call in, const Troupe__Inlets__Ask *ask,
+	Troupe__Inlets__Listing **out, struct rt_errinfo *info);
 /* Sends Save, with the inlet's commands as its causes, so that no restore has it without them. */
-RT_NODISCARD rt_err td_inlet_save(
-	struct td_inlet *inlet, Troupe__Inlets__Ask *ask, struct rt_errinfo *info);
+rt_err td_inlet_save(struct td_inlet *inlet, Troupe__Inlets__Ask *ask, struct rt_errinfo *info);
 /* Fails if the inlet has changed since its thread began. Otherwise the caller frees *out, if given. */
-RT_NODISCARD rt_err td_inlet_confirm(
+rt_err td_inlet_confirm(
 	const struct td_inlet *inlet, Troupe__Inlets__Listing **out, struct rt_errinfo *info);
 
 /* ---- batch.c ---- */
@@ -126,18 +125,18 @@ void td_inlet_item_park(
 	struct td_inlet_batch *batch, struct td_inlet_item *item, struct rt_bytes why);
 /* Makes one round of calls. Returns RT_OK if all messages are done, RT_E_AGAIN if some have got
  * further, and otherwise the reason why none has. It may be called again in any case. */
-RT_NODISCARD rt_err td_inlet_batch_step(
+rt_err td_inlet_batch_step(
 	struct td_inlet *inlet, struct td_inlet_batch *batch, struct rt_errinfo *info);
 
 /* ---- kafka_connection.c ---- */
 /* Connects to the inlet's topic, or to that of its outcomes. Close it whatever the result. */
-RT_NODISCARD rt_err td_inlet_client_open(
+rt_err td_inlet_client_open(
 	const struct td_inlet *inlet, struct td_inlet_client *kafka, struct rt_errinfo *info);
 void td_inlet_client_close(struct td_inlet_client *kafka);
 
 /* ---- outcomes.c ---- */
 /* Publishes the outcomes of the messages at TD_STAGE_TELL. With NULL, it only connects. */
-RT_NODISCARD rt_err td_inlet_tell(
+rt_err td_inlet_tell(
 	struct td_inlet *inlet, const struct td_inlet_batch *batch, struct rt_errinfo *info);
 
 /* ---- kafka_source.c ---- */
@@ -160,10 +159,10 @@ struct td_inlet_source {
 /* Connects at the stored position, or checks the topic now and then. This function and the next
  * return RT_E_CORRUPT if the topic has lost messages, and RT_E_AGAIN if it has only changed. After
  * any error, close the source and clear the batch. */
-RT_NODISCARD rt_err td_inlet_source_check(
+rt_err td_inlet_source_check(
 	struct td_inlet *inlet, struct td_inlet_source *source, struct rt_errinfo *info);
 /* Fills an empty batch, unless the inlet is paused. All messages read so far must be done. */
-RT_NODISCARD rt_err td_inlet_source_read(struct td_inlet *inlet, struct td_inlet_source *source,
+rt_err td_inlet_source_read(struct td_inlet *inlet, struct td_inlet_source *source,
 	struct td_inlet_batch *batch, struct rt_errinfo *info);
 uint64_t td_inlet_source_lag(const struct td_inlet_source *source);
 void td_inlet_source_close(struct td_inlet_source *source);
@@ -176,13 +175,13 @@ struct td_inlet_anchor {
 };
 /* Sets each partition's first offset at or after a time, if it has one. The times -2 and -1 stand
  * for its beginning, and for the end of what is committed. */
-RT_NODISCARD rt_err td_inlet_offsets_find(
+rt_err td_inlet_offsets_find(
 	struct td_inlet_client *kafka, int64_t time_ms, uint64_t *out, struct rt_errinfo *info);
 /* Checks that the topic is still the one that was read, with the errors of td_inlet_source_check.
  * Pass `is_thorough` before the position is stored. */
-RT_NODISCARD rt_err td_inlet_offsets_probe(struct td_inlet *inlet, struct td_inlet_source *source,
+rt_err td_inlet_offsets_probe(struct td_inlet *inlet, struct td_inlet_source *source,
 	bool is_thorough, struct rt_errinfo *info);
-RT_NODISCARD rt_err td_inlet_fail_replaced(
+rt_err td_inlet_fail_replaced(
 	const struct td_inlet *inlet, uint32_t partition, struct rt_errinfo *info);
 
 /* ---- signatures.c ---- */
@@ -192,8 +191,8 @@ struct td_inlet_secrets {
 	uint32_t count;
 };
 /* Reads the inlet's signing secrets into the arena. With NULL as inlet, it only checks the file. */
-RT_NODISCARD rt_err td_inlet_secrets_read(const char *path, const struct td_inlet *inlet,
-	struct rt_arena *arena, struct td_inlet_secrets *out, struct rt_errinfo *info);
+rt_err td_inlet_secrets_read(const char *path, const struct td_inlet *inlet, struct rt_arena *arena,
+	struct td_inlet_secrets *out, struct rt_errinfo *info);
 /* Returns NULL, and sets the message's id, if it is signed. Otherwise returns what is wrong. */
 const char *td_inlet_verify(const struct td_inlet *inlet, const struct td_inlet_secrets *secrets,
 	Troupe__Inlets__Message *message, struct rt_arena *arena);

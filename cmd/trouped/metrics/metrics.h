@@ -41,7 +41,7 @@ struct td_metrics_options {
 };
 
 /* Starts the metrics thread. Returns RT_E_NOMEM if the thread cannot be started. */
-RT_NODISCARD rt_err td_metrics_open(
+rt_err td_metrics_open(
 	const struct td_metrics_options *options, struct td_metrics **out, struct rt_errinfo *info);
 /* Stops sampling the node. Later requests fail with UNAVAILABLE. Accepts NULL. */
 void td_metrics_stop(struct td_metrics *metrics);

@@ -10,7 +10,6 @@
 #ifndef CMD_TROUPED_NET_DESCRIPTOR_LIMITS_H
 #define CMD_TROUPED_NET_DESCRIPTOR_LIMITS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct td_net_limits {

@@ -29,14 +29,14 @@ struct td_listen_sockets {
 
 /* Listens on all addresses of a tcp, tls+tcp, ipc or abstract URL. *port must be 0, and is set to
  * the TCP port that was bound. Returns RT_E_INVAL if `url` is not a URL, or RT_E_IO. */
-RT_NODISCARD rt_err td_listen_url(
+rt_err td_listen_url(
 	struct td_listen_sockets *sockets, const char *url, int *port, struct rt_errinfo *info);
 /* Listens on the first usable address of HOST:PORT, where a HOST of "" or "*" means all interfaces.
  * If the port is in use and `any_port` is true, logs a warning and takes a free port. *port must be
  * 0, and is set to the port that was bound. Returns RT_E_INVAL if the address is malformed or
  * unknown, or RT_E_IO. */
-RT_NODISCARD rt_err td_listen_address(struct td_listen_sockets *sockets, const char *address,
-	bool any_port, int *port, struct rt_errinfo *info);
+rt_err td_listen_address(struct td_listen_sockets *sockets, const char *address, bool any_port,
+	int *port, struct rt_errinfo *info);
 /* Closes the socket and removes its file. */
 void td_listen_close(struct td_listen_socket *socket);
 

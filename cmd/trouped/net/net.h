@@ -163,10 +163,10 @@ struct td_net {
 /* ---- loops.c: the life cycle ---- */
 /* Initializes a zeroed struct, and creates the accept loop. The server then opens net->sockets.
  * Call td_net_close and td_net_done even if this function or td_net_start fails. */
-RT_NODISCARD rt_err td_net_init(
+rt_err td_net_init(
 	struct td_net *net, const struct td_net_options *options, struct rt_errinfo *info);
 /* Starts the accept loop's thread. */
-RT_NODISCARD rt_err td_net_start(struct td_net *net, struct rt_errinfo *info);
+rt_err td_net_start(struct td_net *net, struct rt_errinfo *info);
 /* Lets connections move to these shard threads, which must run until td_net_stop has returned.
  * Call it at most once. */
 void td_net_use_threads(struct td_net *net, struct rt_system *threads);

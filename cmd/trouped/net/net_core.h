@@ -5,7 +5,7 @@
 #include "cmd/trouped/net/net.h"
 
 /* ---- acceptor.c; on the accept loop, or while that loop is not running ---- */
-RT_NODISCARD rt_err td_acceptor_start(struct td_net *net, struct rt_errinfo *info);
+rt_err td_acceptor_start(struct td_net *net, struct rt_errinfo *info);
 void td_acceptor_stop(struct td_net *net);
 
 /* ---- connection.c ---- */

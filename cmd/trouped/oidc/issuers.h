@@ -20,8 +20,7 @@ struct td_issuers; /* NULL stands for none, in all functions */
 struct td_issuer;
 
 /* Reads the file of --issuers. The message of a failure names the line. */
-RT_NODISCARD rt_err td_issuers_load(
-	const char *path, struct td_issuers **out, struct rt_errinfo *info);
+rt_err td_issuers_load(const char *path, struct td_issuers **out, struct rt_errinfo *info);
 void td_issuers_start(struct td_issuers *issuers);
 void td_issuers_stop(struct td_issuers *issuers);
 void td_issuers_free(struct td_issuers *issuers);

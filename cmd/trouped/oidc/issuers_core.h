@@ -65,9 +65,8 @@ struct td_issuers {
 };
 
 /* The caller frees out->permission whatever the result. */
-RT_NODISCARD rt_err td_claim_rule_parse(
-	const char *text, struct td_claim_rule *out, struct rt_errinfo *info);
-RT_NODISCARD rt_err td_claim_check_subject(const char *template, struct rt_errinfo *info);
+rt_err td_claim_rule_parse(const char *text, struct td_claim_rule *out, struct rt_errinfo *info);
+rt_err td_claim_check_subject(const char *template, struct rt_errinfo *info);
 /* Sets the grant's subject and permissions. Returns NULL, or why the JWT cannot be used. */
 const char *td_claim_rules_apply(const json_t *claims, struct td_grant *grant);
 

@@ -103,9 +103,9 @@ void td_attributes_of(const struct pr_event *event, const char *source, struct t
 	}
 	attributes_add(out, &"ce_version"[skip], attributes_number(out, event->version));
 	attributes_add(out, &"ce_seq"[skip], attributes_number(out, event->seq));
-	attributes_add(out, &"ce_metadata"[skip], event -> metadata);
-	attributes_add(out, &"ce_traceparent"[skip], event -> traceparent);
-	attributes_add(out, &"ce_together"[skip], event -> together);
+	attributes_add(out, &"ce_metadata"[skip], event->metadata);
+	attributes_add(out, &"ce_traceparent"[skip], event->traceparent);
+	attributes_add(out, &"ce_together"[skip], event->together);
 	attributes_add(out, &"ce_imported"[skip],
 		rt_bytes_str(ac_copy_is_any_by(event->by) ? "true" : ""));
 }

@@ -43,12 +43,12 @@ void td_kafka_access_done(struct td_kafka_access *access);
 /* Creates an idempotent producer. `on_delivery` is librdkafka's dr_msg_cb, and gets `access` as
  * its last argument. `batch_bytes` overrides batch.size unless it is 0. `secrets` may be NULL.
  * Returns RT_E_INVAL if a broker is not allowed, or a setting is invalid. */
-RT_NODISCARD rt_err td_kafka_client_new_producer(struct td_kafka_access *access,
+rt_err td_kafka_client_new_producer(struct td_kafka_access *access,
 	const struct td_secrets *secrets, size_t batch_bytes,
 	void (*on_delivery)(rd_kafka_t *, const rd_kafka_message_t *, void *), rd_kafka_t **out,
 	struct rt_errinfo *info);
 /* Creates a consumer that never joins `group`. Returns the same errors as above. */
-RT_NODISCARD rt_err td_kafka_client_new_consumer(struct td_kafka_access *access,
+rt_err td_kafka_client_new_consumer(struct td_kafka_access *access,
 	const struct td_secrets *secrets, const char *group, rd_kafka_t **out,
 	struct rt_errinfo *info);
 
@@ -57,8 +57,8 @@ RT_NODISCARD rt_err td_kafka_client_new_consumer(struct td_kafka_access *access,
 void td_kafka_last_error(struct td_kafka_access *access, char out[TD_SINK_ERROR_BYTES]);
 void td_kafka_clear_error(struct td_kafka_access *access);
 /* Returns RT_OK for no error, and otherwise RT_E_IO with "cannot STEP: CAUSE". `why` may be NULL. */
-RT_NODISCARD rt_err td_kafka_check(struct td_kafka_access *access, const char *step,
-	rd_kafka_resp_err_t code, const char *why, struct rt_errinfo *info);
+rt_err td_kafka_check(struct td_kafka_access *access, const char *step, rd_kafka_resp_err_t code,
+	const char *why, struct rt_errinfo *info);
 
 /* ---- kafka_topic.c; both functions block for some seconds at most ---- */
 struct td_kafka_layout {
@@ -66,7 +66,7 @@ struct td_kafka_layout {
 	bool is_unreplicated; /* a partition has a single replica */
 };
 /* Returns RT_E_NOTFOUND if the topic does not exist, or RT_E_IO. */
-RT_NODISCARD rt_err td_kafka_topic_find(struct td_kafka_access *access, rd_kafka_t *client,
+rt_err td_kafka_topic_find(struct td_kafka_access *access, rd_kafka_t *client,
 	rd_kafka_topic_t *topic, struct td_kafka_layout *out, struct rt_errinfo *info);
 /* Returns false too if the brokers do not tell. */
 bool td_kafka_topic_is_compacted(rd_kafka_t *client, const char *name);

@@ -40,6 +40,6 @@ extern struct td_kafka_library {
 
 /* Loads the library, unless it is loaded already. Returns RT_E_NOTFOUND if it is missing or too
  * old; a later call then retries. */
-RT_NODISCARD rt_err td_kafka_load(struct rt_errinfo *info);
+rt_err td_kafka_load(struct rt_errinfo *info);
 
 #endif

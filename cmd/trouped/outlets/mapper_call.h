@@ -20,7 +20,7 @@ struct pr_call td_mapper_call(
 /* Sets *out to the object that the mapper has returned, or empties it for null. `members` lists the
  * allowed names, and ends with NULL. Returns RT_E_AGAIN if the mapper did not run, and RT_E_INVAL
  * if it has failed on this input. */
-RT_NODISCARD rt_err td_mapper_result(const struct pr_answer *answer, const char *const *members,
+rt_err td_mapper_result(const struct pr_answer *answer, const char *const *members,
 	struct rt_arena *arena, struct rt_bytes *out, struct rt_errinfo *info);
 
 #endif

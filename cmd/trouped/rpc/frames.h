@@ -10,7 +10,6 @@
 #ifndef CMD_TROUPED_RPC_FRAMES_H
 #define CMD_TROUPED_RPC_FRAMES_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "proto/validate.h"

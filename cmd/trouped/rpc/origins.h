@@ -10,7 +10,6 @@
 #ifndef CMD_TROUPED_RPC_ORIGINS_H
 #define CMD_TROUPED_RPC_ORIGINS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "runtime/base/err.h"
@@ -50,7 +49,7 @@ bool td_origins_same(const char *origin, const char *host);
 
 /* Validate one lower-case entry of --allowed-hosts or --allowed-origins, and normalize it in place.
  * Both return RT_E_INVAL if the entry could never match; `info` then shows the expected form. */
-RT_NODISCARD rt_err td_origins_parse_host(char *entry, struct rt_errinfo *info);
-RT_NODISCARD rt_err td_origins_parse_origin(char *entry, struct rt_errinfo *info);
+rt_err td_origins_parse_host(char *entry, struct rt_errinfo *info);
+rt_err td_origins_parse_origin(char *entry, struct rt_errinfo *info);
 
 #endif

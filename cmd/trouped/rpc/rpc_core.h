@@ -129,7 +129,7 @@ extern const struct td_net_ops td_rpc_net_ops;
 
 /* ---- websocket.c; not on the accept loop, unless noted ---- */
 /* Listens on the URL through nng. Sets *port to the TCP port that was bound, if there is one. */
-RT_NODISCARD rt_err td_ws_listen(
+rt_err td_ws_listen(
 	struct td_rpc_server *server, const char *url, int *port, struct rt_errinfo *info);
 /* Closes the oldest admitted WebSocket client that has sent no token, or only a token that is over
  * its fair share. Spares `favoured` and clients younger than TD_GRACE_MS. Returns false if no

@@ -94,8 +94,8 @@ struct td_rpc_server_options {
 /* Listens on all URLs and starts the accept thread. Returns RT_E_INVAL for a malformed URL or
  * for tls+tcp:// without options->tls, RT_E_IO if an address is in use or not permitted, or
  * RT_E_NOMEM. */
-RT_NODISCARD rt_err td_rpc_server_open(const struct td_rpc_server_options *options,
-	struct td_rpc_server **out, struct rt_errinfo *info);
+rt_err td_rpc_server_open(const struct td_rpc_server_options *options, struct td_rpc_server **out,
+	struct rt_errinfo *info);
 /* Returns the URL by which clients reach options.urls[index]: a port of 0 is replaced by the port
  * that was bound. The string is valid until close. */
 const char *td_rpc_server_url(const struct td_rpc_server *server, size_t index);
@@ -131,6 +131,6 @@ void td_status_complete(struct pr_buffer *status, const struct td_view_hooks *vi
 /* Validates a URL to listen on. Sets *out_loopback to true if only programs on this machine can
  * reach it (a loopback address, ipc or inproc). Returns RT_E_INVAL if the URL is malformed or its
  * transport is not supported. */
-RT_NODISCARD rt_err td_url_check(const char *url, bool *out_loopback, struct rt_errinfo *info);
+rt_err td_url_check(const char *url, bool *out_loopback, struct rt_errinfo *info);
 
 #endif

@@ -25,7 +25,7 @@
 #define RESPONSE_BYTES    65536u
 #define GRPC_PORT         "4317"
 #define GRPC_HINT         "Troupe sends OTLP over HTTP, which collectors accept on port 4318"
-#define TOKEN             "!#$%&'*+-./^_`|~0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
+#define TOKEN "!#$%&'*+-./^_`|~0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
 
 /* ---- the URL ---- */
 

@@ -30,13 +30,13 @@ struct td_collector {
 
 /* Sets up the client from the options and the environment. Call td_collector_done whatever the
  * result. */
-RT_NODISCARD rt_err td_collector_init(struct td_collector *collector,
-	const struct td_traces_options *options, struct rt_errinfo *info);
+rt_err td_collector_init(struct td_collector *collector, const struct td_traces_options *options,
+	struct rt_errinfo *info);
 void td_collector_done(struct td_collector *collector);
 
 /* Sends spans that td_otlp_span has encoded. Returns RT_E_AGAIN if they may be retried later,
  * RT_E_TOOLARGE if a smaller batch may succeed, and RT_E_PROTO if the collector rejected them. */
-RT_NODISCARD rt_err td_collector_post(struct td_collector *collector, struct rt_bytes spans);
+rt_err td_collector_post(struct td_collector *collector, struct rt_bytes spans);
 /* Waits for `ms` milliseconds, or until td_collector_wake is called. */
 void td_collector_wait(struct td_collector *collector, uint32_t ms);
 void td_collector_wake(struct td_collector *collector);

@@ -29,10 +29,10 @@ struct td_traces_options {
 
 /* Validates a collector's URL. Returns RT_E_INVAL unless it is an http or https URL without a user
  * name or password. */
-RT_NODISCARD rt_err td_traces_check(const char *url, struct rt_errinfo *info);
+rt_err td_traces_check(const char *url, struct rt_errinfo *info);
 /* Starts the exporter, which also reads the OTEL_* environment variables. Returns RT_E_INVAL, and
  * names the variable, if one of them is invalid. */
-RT_NODISCARD rt_err td_traces_open(
+rt_err td_traces_open(
 	const struct td_traces_options *options, struct td_traces **out, struct rt_errinfo *info);
 /* Tries to send the queued spans, and frees the exporter. Call it after the last span has ended.
  * Accepts NULL. */

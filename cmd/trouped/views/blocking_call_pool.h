@@ -42,8 +42,8 @@ struct td_call_pool_options {
 };
 
 /* Starts options->threads threads. Returns RT_E_NOMEM if one cannot be created. */
-RT_NODISCARD rt_err td_call_pool_open(const struct td_call_pool_options *options,
-	struct td_call_pool **out, struct rt_errinfo *info);
+rt_err td_call_pool_open(const struct td_call_pool_options *options, struct td_call_pool **out,
+	struct rt_errinfo *info);
 /* Queues the call. If the pool is full or stopped, the call completes at once with BUSY or
  * UNAVAILABLE. */
 void td_call_pool_submit(struct td_call_pool *pool, struct ac_call *call);

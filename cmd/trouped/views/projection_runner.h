@@ -39,12 +39,11 @@ struct td_views_options {
 
 /* Starts the thread pools, but no projection yet. Fails as td_client_open does, or with
  * RT_E_NOMEM. */
-RT_NODISCARD rt_err td_views_new(
+rt_err td_views_new(
 	const struct td_views_options *options, struct td_views **out, struct rt_errinfo *info);
 /* Opens the projections, which read their events from feed_url. Calls that arrive earlier wait, up
  * to their deadline. Returns RT_E_NOTFOUND if options.names names an unknown projection. */
-RT_NODISCARD rt_err td_views_start(
-	struct td_views *views, const char *feed_url, struct rt_errinfo *info);
+rt_err td_views_start(struct td_views *views, const char *feed_url, struct rt_errinfo *info);
 /* Stops the projections after they have committed their open transactions. Waiting calls and later
  * calls get UNAVAILABLE. */
 void td_views_stop(struct td_views *views);
@@ -66,7 +65,6 @@ void td_views_add_usage(struct td_views *views, struct pr_buffer *object);
  * feed ended when the projection started. Sets *out_behind to the total lag in events. */
 bool td_views_caught_up(struct td_views *views, uint64_t *out_behind);
 /* Implements `scrub` of struct sh_node_hooks, and blocks. */
-RT_NODISCARD rt_err td_views_scrub(
-	struct td_views *views, uint64_t *cursor, struct rt_errinfo *info);
+rt_err td_views_scrub(struct td_views *views, uint64_t *cursor, struct rt_errinfo *info);
 
 #endif

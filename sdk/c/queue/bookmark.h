@@ -35,7 +35,7 @@ struct pr_bookmark {
 /* Loads the state file if it exists; `path` may be NULL. Shifts the times of the loaded positions
  * so that the newest is at now_ms. The downtime thus does not age them, since no sender was running
  * to announce their entities. */
-RT_NODISCARD rt_err pr_bookmark_open(struct pr_bookmark *b, const char *path, uint64_t window_ms,
+rt_err pr_bookmark_open(struct pr_bookmark *b, const char *path, uint64_t window_ms,
 	uint64_t now_ms, struct rt_errinfo *info);
 void pr_bookmark_close(struct pr_bookmark *b);
 /* Returns the newest position, or NULL if there is none yet. */
@@ -45,7 +45,6 @@ const char *pr_bookmark_newest(const struct pr_bookmark *b);
  * none is saved. */
 const char *pr_bookmark_before(const struct pr_bookmark *b);
 /* Adds a position and rewrites the file. After RT_E_IO the old file is intact. */
-RT_NODISCARD rt_err pr_bookmark_put(
-	struct pr_bookmark *b, const char *position, size_t size, uint64_t now_ms);
+rt_err pr_bookmark_put(struct pr_bookmark *b, const char *position, size_t size, uint64_t now_ms);
 
 #endif

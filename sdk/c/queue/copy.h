@@ -8,7 +8,7 @@
 #include "runtime/base/arena.h"
 
 /* Fills *out with pointers into the arena. Returns false if out of memory. */
-RT_NODISCARD bool pr_copy_event(
+[[nodiscard]] bool pr_copy_event(
 	struct rt_arena *arena, const struct pr_event *event, struct troupe_queue_event *out);
 
 #endif

@@ -31,8 +31,8 @@ struct pr_cursor {
 /* Starts at the state file's position, or else at `from`. After a restart, the sender first rereads
  * what it sent in its last window_ms, to learn which entities were active. Errors are those of
  * pr_bookmark_open and pr_bookmark_put. */
-RT_NODISCARD rt_err pr_cursor_open(struct pr_cursor *c, const char *state, const char *from,
-	uint64_t window_ms, uint64_t wall_ms, struct rt_errinfo *info);
+rt_err pr_cursor_open(struct pr_cursor *c, const char *state, const char *from, uint64_t window_ms,
+	uint64_t wall_ms, struct rt_errinfo *info);
 void pr_cursor_close(struct pr_cursor *c);
 
 /* While the sender rereads events after a restart (see pr_cursor_open): returns true if it had sent
@@ -47,6 +47,6 @@ bool pr_cursor_move(struct pr_cursor *c, const struct pr_page *page);
  * receiver skips them; they are few enough that a sender which keeps being killed still makes
  * progress. Pass UINT64_MAX as now_ms if no more pages will come. */
 bool pr_cursor_is_save_due(const struct pr_cursor *c, uint64_t now_ms);
-RT_NODISCARD rt_err pr_cursor_save(struct pr_cursor *c, uint64_t now_ms, uint64_t wall_ms);
+rt_err pr_cursor_save(struct pr_cursor *c, uint64_t now_ms, uint64_t wall_ms);
 
 #endif

@@ -9,7 +9,6 @@
 #ifndef SDK_C_QUEUE_DELIVERY_H
 #define SDK_C_QUEUE_DELIVERY_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "proto/event_page.h"

@@ -26,7 +26,7 @@ struct pr_push {
 };
 
 /* Opens the socket. The caller sets the name and the limits first. */
-RT_NODISCARD rt_err pr_push_open(struct pr_push *push, const struct pr_sender_options *options,
+rt_err pr_push_open(struct pr_push *push, const struct pr_sender_options *options,
 	void (*sent)(void *arg), nng_pipe_cb on_pipe, void *arg, struct rt_errinfo *info);
 void pr_push_close(struct pr_push *push);
 

@@ -17,7 +17,6 @@
 #ifndef SDK_C_QUEUE_SENDER_H
 #define SDK_C_QUEUE_SENDER_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -62,7 +61,7 @@ struct pr_sender_stats {
 };
 
 /* Starts a sender. `info` must not be NULL. */
-RT_NODISCARD rt_err pr_sender_open(
+rt_err pr_sender_open(
 	const struct pr_sender_options *options, struct pr_sender **out, struct rt_errinfo *info);
 void pr_sender_stats(struct pr_sender *sender, struct pr_sender_stats *out);
 /* Stops and frees the sender. Queued messages get up to 250 ms to be sent. */

@@ -19,7 +19,6 @@
 #ifndef SDK_C_QUEUE_SEQUENCE_H
 #define SDK_C_QUEUE_SEQUENCE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/queue.h>
 

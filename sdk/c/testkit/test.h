@@ -162,7 +162,7 @@ struct tk_entity *tk_entity_chosen(struct troupe_test *test);
 struct troupe_event tk_event_read(
 	struct tk_entity *entity, const struct ac_projection_event *event);
 /* Runs a command or query. Returns an error where a node would respond with BAD_REQUEST. */
-RT_NODISCARD rt_err tk_entity_call(struct troupe_test *test, const struct tk_call *call,
+rt_err tk_entity_call(struct troupe_test *test, const struct tk_call *call,
 	struct troupe_http_answer *out, struct rt_errinfo *info);
 
 /* together.c. In this file, call->payload is the payload of a "$Together" command. */
@@ -173,7 +173,7 @@ void tk_never_alone_load(struct troupe_test *test);
 struct rt_bytes tk_together_pack(
 	struct troupe_test *test, const struct troupe_part *parts, size_t count);
 /* Runs all parts or none. Returns errors as tk_entity_call does. */
-RT_NODISCARD rt_err tk_together_call(struct troupe_test *test, const struct tk_call *call,
+rt_err tk_together_call(struct troupe_test *test, const struct tk_call *call,
 	struct tk_together *out, struct rt_errinfo *info);
 
 /* plans.c. "Plans" are timers and effects, packed as in a log record. */
@@ -212,8 +212,8 @@ struct troupe_view_event tk_view_event(
 	struct troupe_test *test, const struct ac_projection_event *event);
 /* Queries a view. *out becomes the JSON array of rows, or the output of a read model. Returns
  * RT_E_INVAL for invalid parameters, and RT_E_NOTFOUND if the read model reports that. */
-RT_NODISCARD rt_err tk_view_ask(struct troupe_test *test, const struct tk_call *call,
-	const char **out, struct rt_errinfo *info);
+rt_err tk_view_ask(struct troupe_test *test, const struct tk_call *call, const char **out,
+	struct rt_errinfo *info);
 
 /* Defined in processes.c and routes.c. Both functions accept NULL. */
 void tk_processes_free(struct tk_processes *processes);

@@ -13,7 +13,6 @@
 #define CMD_TROUPED_HTTP_API_OPENAPI_SCHEMAS_H
 
 #include <protobuf-c/protobuf-c.h>
-#include <stdbool.h>
 
 #include "proto/json.h"
 

@@ -31,7 +31,7 @@ static bool decide(const void *at, const struct troupe_command *command, struct 
 	for (uint32_t i = 0; i < (add->times == 0 ? 1 : add->times); i++) {
 		Probe__Added added = PROBE__ADDED__INIT;
 		added.amount = add->forget_one ? -1 : add->amount;
-		added.colour = (char *)(uintptr_t) "blue";
+		added.colour = (char *)(uintptr_t)"blue";
 		troupe_emit(out, &added.base);
 	}
 	Probe__Total total = PROBE__TOTAL__INIT;
@@ -95,7 +95,7 @@ static void from_v1(const ProtobufCMessage *old, struct troupe_out *out)
 {
 	Probe__AddedV2 newer = PROBE__ADDED_V2__INIT;
 	newer.amount = ((const Probe__AddedV1 *)old)->amount;
-	newer.colour = (char *)(uintptr_t) "white";
+	newer.colour = (char *)(uintptr_t)"white";
 	troupe_emit(out, &newer.base);
 }
 
@@ -130,13 +130,20 @@ static const struct troupe_event_type events_v5[] = {
 static const struct troupe_event_type events_v1[] = {
 	{"Added", 1, &probe__added__descriptor, NULL}, {NULL, 0, NULL, NULL}};
 
-#define PROBE(the_events)                                                                   \
-	{                                                                                   \
-		.name = "probe", .state_size = sizeof(struct state), .commands = commands,  \
-		.queries = queries, .events = (the_events), .done = done, .decide = decide, \
-		.evolve = evolve, .answer = answer, .snapshot = &probe__state__descriptor,  \
-		.snapshot_version = 1, .save = save, .restore = restore                     \
-	}
+#define PROBE(the_events)                              \
+	{.name = "probe",                              \
+		.state_size = sizeof(struct state),    \
+		.commands = commands,                  \
+		.queries = queries,                    \
+		.events = (the_events),                \
+		.done = done,                          \
+		.decide = decide,                      \
+		.evolve = evolve,                      \
+		.answer = answer,                      \
+		.snapshot = &probe__state__descriptor, \
+		.snapshot_version = 1,                 \
+		.save = save,                          \
+		.restore = restore}
 static struct troupe_aggregate probe = PROBE(events_v3);
 static const struct troupe_aggregate *const aggregates[] = {&probe, NULL};
 static char text[1024];

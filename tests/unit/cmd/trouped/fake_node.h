@@ -3,7 +3,6 @@
 #ifndef TESTS_UNIT_CMD_TROUPED_FAKE_NODE_H
 #define TESTS_UNIT_CMD_TROUPED_FAKE_NODE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "sharding/node/node.h"

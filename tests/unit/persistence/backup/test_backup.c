@@ -329,10 +329,7 @@ static void a_table_that_lies_is_refused_or_harmless(void **state)
 	close(fd);
 }
 
-#define IN(test, name)                                                                 \
-	{                                                                              \
-#test "_in_" name, test, make_bed, remove_bed, (void *)(uintptr_t)name \
-	}
+#define IN(test, name) {#test "_in_" name, test, make_bed, remove_bed, (void *)(uintptr_t)name}
 
 int main(void)
 {

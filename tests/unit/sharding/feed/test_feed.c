@@ -430,15 +430,15 @@ static void names_what_is_wrong(void **state)
 	request.part = request.parts = 0;
 	request.id = long_tag;
 	refused(&t, &request, "field id: needs a type as well");
-	request.type = (char *)(uintptr_t) "coin";
+	request.type = (char *)(uintptr_t)"coin";
 	refused(&t, &request, "field id: too long");
 	request.type = long_tag;
 	refused(&t, &request, "field type: too long");
-	request.type = request.id = (char *)(uintptr_t) "";
+	request.type = request.id = (char *)(uintptr_t)"";
 	request.tag = long_tag;
 	refused(&t, &request, "field tag: too long");
-	request.tag = (char *)(uintptr_t) "";
-	request.position = (char *)(uintptr_t) "f1.zz";
+	request.tag = (char *)(uintptr_t)"";
+	request.position = (char *)(uintptr_t)"f1.zz";
 	refused(&t, &request, "field position: not a token of this node's feed");
 	t_node_remove(&t);
 }
@@ -474,17 +474,17 @@ static void a_reader_hears_of_what_it_wants_only(void **state)
 	(void)state;
 	struct t_node t;
 	t_node_open(&t, aggregates, &(struct sh_node_options){.shard_count = SHARDS, .threads = 2});
-	char *coin = (char *)(uintptr_t) "coin";
+	char *coin = (char *)(uintptr_t)"coin";
 	uint32_t shard = sh_shard_of(rt_bytes_str("coin|w"), SHARDS);
 	uint32_t part = sh_part_of(rt_bytes_str("coin|w"), 64);
 	for (int round = 0; round < 10; round++) {
 		Troupe__ReadFeed request = TROUPE__READ_FEED__INIT;
 		struct ask ask;
-		request.position = (char *)(uintptr_t) "end";
+		request.position = (char *)(uintptr_t)"end";
 		request.wait_ms = 30000;
 		request.type = round % 5 == 0 || round % 5 == 1 ? coin : request.type;
-		request.id = round % 5 == 0 ? (char *)(uintptr_t) "w" : request.id;
-		request.tag = round % 5 == 2 ? (char *)(uintptr_t) "m6" : request.tag;
+		request.id = round % 5 == 0 ? (char *)(uintptr_t)"w" : request.id;
+		request.tag = round % 5 == 2 ? (char *)(uintptr_t)"m6" : request.tag;
 		request.shards = &shard;
 		request.n_shards = round % 5 == 3;
 		request.parts = round % 5 == 4 ? 64 : 0;
@@ -536,8 +536,8 @@ static void an_entity_of_another_shard_is_an_empty_feed(void **state)
 	deposit(&t, "coin/w", 6);
 	uint32_t shard = (sh_shard_of(rt_bytes_str("coin|w"), SHARDS) + 1) % SHARDS;
 	Troupe__ReadFeed request = TROUPE__READ_FEED__INIT;
-	request.type = (char *)(uintptr_t) "coin";
-	request.id = (char *)(uintptr_t) "w";
+	request.type = (char *)(uintptr_t)"coin";
+	request.id = (char *)(uintptr_t)"w";
 	request.shards = &shard;
 	request.n_shards = 1;
 	request.wait_ms = 20;

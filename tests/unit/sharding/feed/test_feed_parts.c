@@ -333,7 +333,7 @@ static uint32_t read_page(
 		take_page(seen, &ask, request->limit);
 	}
 	end_ask(&ask);
-	request->position = (char *)(uintptr_t) "";
+	request->position = (char *)(uintptr_t)"";
 	return code;
 }
 
@@ -614,7 +614,7 @@ static void no_page_is_sent_before_every_shard_has_its_end(void **state)
 	struct seen seen = {0};
 	struct ask ask;
 	uint64_t at[SHARDS];
-	request.position = (char *)(uintptr_t) "end";
+	request.position = (char *)(uintptr_t)"end";
 	request.wait_ms = 60000;
 	send_ask(&ask, bed.hosts[0].feed, &request, 0);
 	while (!is_asked(1, 1)) {
@@ -753,7 +753,7 @@ static void a_shard_that_leaves_during_a_read_gets_no_position_without_a_mark(vo
 	begin(held);
 	Troupe__ReadFeed request = TROUPE__READ_FEED__INIT;
 	request.marked = true;
-	request.tag = (char *)(uintptr_t) "nobody has it";
+	request.tag = (char *)(uintptr_t)"nobody has it";
 	struct seen whole = read_all(bed.hosts[0].feed, &request), seen = {0};
 	const char *const from[] = {"", "end", whole.position};
 	struct ask asks[3];

@@ -323,7 +323,7 @@ static void passivates_within_its_budget(void **state)
 		ENTITIES = 2000
 	};
 	struct t_call *calls = calloc(ENTITIES, sizeof(*calls));
-	char(*paths)[32] = calloc(ENTITIES, sizeof(*paths));
+	char (*paths)[32] = calloc(ENTITIES, sizeof(*paths));
 	for (int round = 0; round < 3; round++) {
 		for (int i = 0; i < ENTITIES; i++) {
 			snprintf(paths[i], sizeof(paths[i]), "account/e%d", i);
@@ -370,7 +370,7 @@ static void serves_from_several_workers(void **state)
 		ENTITIES = 300
 	};
 	struct t_call *calls = calloc(ENTITIES, sizeof(*calls));
-	char(*paths)[32] = calloc(ENTITIES, sizeof(*paths));
+	char (*paths)[32] = calloc(ENTITIES, sizeof(*paths));
 	for (int i = 0; i < ENTITIES; i++) {
 		snprintf(paths[i], sizeof(paths[i]), "account/e%d", i);
 		t_submit(&t, &calls[i], COMMAND, paths[i], "Open", "");
@@ -402,7 +402,7 @@ static void a_waiting_feed_hears_of_the_next_event(void **state)
 	open_small(&t);
 	Troupe__ReadFeed request = TROUPE__READ_FEED__INIT;
 	uint8_t bytes[64];
-	request.position = (char *)(uintptr_t) "end";
+	request.position = (char *)(uintptr_t)"end";
 	request.wait_ms = 30000;
 	size_t size = troupe__read_feed__pack(&request, bytes);
 	for (int round = 0; round < 20; round++) {

@@ -15,8 +15,8 @@
 #define CLAIM                                                                            \
 	"\"types\":[],\"tag\":\"\",\"source\":\"s\",\"tables\":[\"t\"],\"shape\":\"x\"," \
 	"\"version\":"
-#define LIVE               "\"last\":2,\"live\":{\"generation\":1," CLAIM "1}"
-#define NEXT               ",\"next\":{\"generation\":2,\"place\":\"troupe_rebuild_a_2_b\"," CLAIM "2}"
+#define LIVE "\"last\":2,\"live\":{\"generation\":1," CLAIM "1}"
+#define NEXT ",\"next\":{\"generation\":2,\"place\":\"troupe_rebuild_a_2_b\"," CLAIM "2}"
 #define PICK(random, list) (list)[rt_random_below(random, sizeof(list) / sizeof((list)[0]))]
 
 static json_t *request_of(const char *task, const char *dialect)

@@ -64,7 +64,7 @@ static void walks_through_the_article(void **unused)
 	open_account();
 	deposit(1000000, "salary");
 	deposited.amount = deposited.balance = 1000000;
-	deposited.ref = (char *)(uintptr_t) "salary";
+	deposited.ref = (char *)(uintptr_t)"salary";
 	troupe_then(t, &deposited.base);
 	then_balance(1000000);
 	write_check(101, 400000);

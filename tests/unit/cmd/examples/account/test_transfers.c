@@ -31,7 +31,7 @@ static void transfer(const char *to, int64_t amount, const char *id)
 static void credit(const char *from, uint64_t debit_seq, int64_t amount)
 {
 	Account__CreditTransfer command = ACCOUNT__CREDIT_TRANSFER__INIT;
-	command.transfer_id = (char *)(uintptr_t) "t";
+	command.transfer_id = (char *)(uintptr_t)"t";
 	command.from = (char *)(uintptr_t)from;
 	command.debit_seq = debit_seq;
 	command.amount = amount;
@@ -41,8 +41,8 @@ static void credit(const char *from, uint64_t debit_seq, int64_t amount)
 static void revert(uint64_t debit_seq, int64_t amount)
 {
 	Account__RevertTransfer command = ACCOUNT__REVERT_TRANSFER__INIT;
-	command.transfer_id = (char *)(uintptr_t) "t";
-	command.to = (char *)(uintptr_t) "bob";
+	command.transfer_id = (char *)(uintptr_t)"t";
+	command.to = (char *)(uintptr_t)"bob";
 	command.debit_seq = debit_seq;
 	command.amount = amount;
 	troupe_when(t, &command.base);
@@ -61,13 +61,13 @@ static void takes_the_money_at_once(void **unused)
 	Account__TransferDebited debited = ACCOUNT__TRANSFER_DEBITED__INIT;
 	given_account(100);
 	transfer("bob", 30, "");
-	debited.transfer_id = (char *)(uintptr_t) "alice:3";
-	debited.to = (char *)(uintptr_t) "bob";
+	debited.transfer_id = (char *)(uintptr_t)"alice:3";
+	debited.to = (char *)(uintptr_t)"bob";
 	debited.amount = 30;
 	debited.balance = 70;
 	troupe_then(t, &debited.base);
 	transfer("bob", 70, "mine");
-	debited.transfer_id = (char *)(uintptr_t) "mine";
+	debited.transfer_id = (char *)(uintptr_t)"mine";
 	debited.amount = 70;
 	debited.balance = 0;
 	troupe_then(t, &debited.base);

@@ -43,12 +43,12 @@ static void multiplies_3_by_3(void **unused)
 	Calculator__ValueUpdated updated = CALCULATOR__VALUE_UPDATED__INIT;
 	Calculator__Value query = CALCULATOR__VALUE__INIT;
 	given_value(3);
-	created.parent_id = (char *)(uintptr_t) "c-1";
+	created.parent_id = (char *)(uintptr_t)"c-1";
 	created.value = 3;
 	troupe_then(t, &created.base);
 	troupe_given_command_id(t, "c-2", 3);
 	update(CALCULATOR__OPERATION__MULTIPLY, 3);
-	updated.parent_id = (char *)(uintptr_t) "c-2";
+	updated.parent_id = (char *)(uintptr_t)"c-2";
 	updated.operation = CALCULATOR__OPERATION__MULTIPLY;
 	updated.operand = 3;
 	updated.value = 9;
@@ -142,7 +142,7 @@ static void names_binary_command_ids_in_hex(void **unused)
 	t = troupe_test_aggregate(&calculator_aggregate, "v1");
 	troupe_given_command_id(t, "\x00\xff\x7f", 3);
 	create(1);
-	created.parent_id = (char *)(uintptr_t) "00ff7f";
+	created.parent_id = (char *)(uintptr_t)"00ff7f";
 	created.value = 1;
 	troupe_then(t, &created.base);
 	troupe_test_free(t);
@@ -154,7 +154,7 @@ static void calls_impossible_events_contradictions(void **unused)
 	Calculator__ValueCreated created = CALCULATOR__VALUE_CREATED__INIT;
 	Calculator__ValueUpdated updated = CALCULATOR__VALUE_UPDATED__INIT;
 	t = troupe_test_aggregate(&calculator_aggregate, "v1");
-	created.parent_id = updated.parent_id = (char *)(uintptr_t) "c";
+	created.parent_id = updated.parent_id = (char *)(uintptr_t)"c";
 	updated.operation = CALCULATOR__OPERATION__ADD;
 	troupe_then_contradicts(t, &updated.base);
 	created.value = INFINITY;

@@ -91,7 +91,7 @@ static void refuses_what_is_no_airplane_and_no_time(void **state)
 {
 	(void)state;
 	t = troupe_test_aggregate(&flight_registration_aggregate, "HA-N476HA");
-	add((char *)(uintptr_t) "N476HA");
+	add((char *)(uintptr_t)"N476HA");
 	troupe_then_refused(t, "airplaneId must be a UUID");
 	set(FLIGHT_MINUTES_MAX + 1);
 	troupe_then_refused(t, "minutes must be at most 525600");

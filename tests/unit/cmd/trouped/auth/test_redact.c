@@ -23,7 +23,7 @@ static const char *const markers[] = {
 static struct pr_buffer redacted(const char *given, const char *right)
 {
 	struct td_auth *auth = calloc(1, sizeof(*auth));
-	char *rights[] = {(char *)(uintptr_t) "status", (char *)(uintptr_t)right};
+	char *rights[] = {(char *)(uintptr_t)"status", (char *)(uintptr_t)right};
 	Troupe__Access__Token token = TROUPE__ACCESS__TOKEN__INIT;
 	struct pr_buffer text = {0};
 	token.rights = rights;

@@ -16,7 +16,7 @@ static char *text(const char *literal)
 
 static Troupe__StoredEvent an_event(uint64_t seq)
 {
-	static char *tags[] = {(char *)(uintptr_t) "red", (char *)(uintptr_t) "green"};
+	static char *tags[] = {(char *)(uintptr_t)"red", (char *)(uintptr_t)"green"};
 	Troupe__StoredEvent event = TROUPE__STORED_EVENT__INIT;
 	event.type = text("account");
 	event.id = text("bob");
