@@ -22,11 +22,12 @@ _starting = threading.Lock()
 
 
 class Run:
-    """One finished program: its exit code (None: timed out) and where its output is."""
+    """One finished program: its exit code (None: timed out), where its output is, and how long it took."""
 
-    def __init__(self, code, log):
+    def __init__(self, code, log, seconds=0.0):
         self.code = code
         self.log = log
+        self.seconds = seconds
 
     def text(self):
         with open(self.log, errors="replace") as f:
@@ -120,13 +121,16 @@ def exit_on_signals():
 
 def _wait(child: subprocess.Popen, seconds: float | None) -> tuple[int | None, float]:
     """Returns the exit code, or None after a timeout, and the CPU seconds of the child and the children it reaped."""
-    began = time.monotonic()
-    # This polls, because some builds of Python have no os.pidfd_open.
-    while not (ended := os.wait4(child.pid, os.WNOHANG))[0]:
-        if seconds is not None and time.monotonic() - began >= seconds:
-            return None, 0
-        time.sleep(0.01)
-    _, status, used = ended
+    def wait_for_end() -> None:
+        with contextlib.suppress(ChildProcessError):  # After a timeout, the caller reaps the child.
+            os.waitid(os.P_PID, child.pid, os.WEXITED | os.WNOWAIT)
+
+    waiter = threading.Thread(target=wait_for_end, daemon=True)
+    waiter.start()
+    waiter.join(seconds)
+    if waiter.is_alive():
+        return None, 0
+    _, status, used = os.wait4(child.pid, 0)
     child.returncode = os.waitstatus_to_exitcode(status)
     return child.returncode, used.ru_utime + used.ru_stime
 
@@ -159,9 +163,10 @@ def execute(command, log, seconds, env=None):
         code, cpu = _supervise(command, out, seconds, env)
         if code is None:
             out.write(b"\ntimed out after %d s\n" % seconds)
+    run = Run(code, path, time.monotonic() - began)
     with open(os.path.join(LOGS, "seconds"), "a") as times:
-        times.write("%6.1f %6.1f %s\n" % (time.monotonic() - began, cpu, log))
-    return Run(code, path)
+        times.write("%6.1f %6.1f %s\n" % (run.seconds, cpu, log))
+    return run
 
 
 def how_it_ended(run):

@@ -6,11 +6,9 @@ import contextlib
 import io
 import os
 import signal
-import stat
 import subprocess
 import sys
 import tempfile
-import types
 import unittest
 from unittest import mock
 
@@ -18,7 +16,10 @@ ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__)
 sys.path.insert(0, os.path.join(ROOT, "tests"))
 
 import run  # noqa: E402
-from runner import processes, stages  # noqa: E402
+from runner import cases, processes  # noqa: E402
+from runner.jobs import Job, all_jobs  # noqa: E402
+from runner.scheduler import run_jobs  # noqa: E402
+from runner.tiers import Tiers, read_table  # noqa: E402
 
 PASSES = "[==========] Running 2 test(s).\n[ RUN      ] a\n[       OK ] a\n[ RUN      ] b\n[       OK ] b\n" \
          "[==========] 2 test(s) run.\n[  PASSED  ] 2 test(s).\n"
@@ -27,36 +28,33 @@ FAILS = "[==========] Running 2 test(s).\n[ RUN      ] a\n[       OK ] a\n[ RUN 
 CRASHES = "[==========] Running 2 test(s).\n[ RUN      ] a\n[       OK ] a\n[ RUN      ] b\n"
 
 
-class DriverTest(unittest.TestCase):
+class Counting(unittest.TestCase):
     def setUp(self):
-        self.directory = tempfile.TemporaryDirectory()
-        self.addCleanup(self.directory.cleanup)
-        self.enterContext(mock.patch.multiple(processes, ROOT=self.directory.name, LOGS=self.directory.name))
-        self.driver = run.Driver(types.SimpleNamespace(jobs=2, seconds_per_fuzzer=1), run.Result(), "test")
-        self.said = io.StringIO()
-        redirect = contextlib.redirect_stdout(self.said)
-        redirect.__enter__()
-        self.addCleanup(redirect.__exit__, None, None, None)
+        self.directory = self.enterContext(tempfile.TemporaryDirectory())
+        self.enterContext(mock.patch.multiple(processes, ROOT=self.directory, LOGS=self.directory))
+        self.said = self.enterContext(contextlib.redirect_stdout(io.StringIO()))
+        self.result = cases.Result()
 
-    def program(self, name, text, ending="exit 0"):
-        path = os.path.join(self.directory.name, "build", "debug", name)
-        os.makedirs(os.path.dirname(path), exist_ok=True)
-        with open(path, "w") as f:
-            f.write("#!/bin/sh\ncat << 'END'\n%sEND\n%s\n" % (text, ending))
-        os.chmod(path, os.stat(path).st_mode | stat.S_IXUSR)
-        return name
+    def program(self, name, text, ending="exit 0", read=cases.cmocka, needs=(), **more):
+        return Job(name, ["sh", "-c", "cat << 'END'\n%sEND\n%s\n" % (text, ending)], read, needs, **more)
 
-    def counts(self, *programs, seconds=300):
-        self.driver.run_units("debug", programs, seconds)
-        return self.driver.result.count()
+    def counts(self, *jobs, seconds=300):
+        run_jobs(list(jobs), self.result, 2, seconds)
+        return self.result.count()
 
     def test_counts_what_passes(self):
         self.assertEqual(self.counts(self.program("x", PASSES)), (2, 0))
 
-    def test_a_stage_that_runs_in_the_background_is_waited_for_and_counted(self) -> None:
-        run.run_stages(self.driver.args, self.driver.result, ["lint"])  # This directory has no Makefile.
-        self.assertEqual(self.driver.result.failures[-1], ("tests/lint/selftest.sh", "lint"))
-        self.assertEqual(self.driver.result.count()[0], 0)
+    def test_a_job_in_the_background_is_waited_for_and_counted(self):
+        self.assertEqual(self.counts(self.program("x", FAILS, "exit 1", only_computes=True)), (1, 1))
+
+    def test_a_job_starts_after_the_build_that_it_needs(self):
+        user = self.program("x", PASSES, "test -e made", needs=("build/x",))
+        self.assertEqual(self.counts(user, self.program("build/x", "", "touch made", cases.build)), (2, 0))
+
+    def test_a_failed_build_and_the_jobs_that_need_it_are_failed(self):
+        user = self.program("x", PASSES, needs=("build/x",))
+        self.assertEqual(self.counts(user, self.program("build/x", "", "exit 2", cases.build)), (0, 2))
 
     def test_cases_that_run_twice_have_to_run_twice(self):
         self.assertEqual(self.counts(self.program("x", PASSES + PASSES)), (2, 0))
@@ -65,7 +63,7 @@ class DriverTest(unittest.TestCase):
 
     def test_a_failed_case_is_failed_and_named(self):
         self.assertEqual(self.counts(self.program("x", FAILS, "exit 1")), (1, 1))
-        self.assertIn("x: b", [name for name, _ in self.driver.result.failures])
+        self.assertIn("x: b", self.result.failures())
 
     def test_a_case_that_fails_in_one_build_is_failed(self):
         self.counts(self.program("x", PASSES))
@@ -86,14 +84,10 @@ class DriverTest(unittest.TestCase):
         self.assertEqual(self.counts(self.program("x", CRASHES, "sleep 600"), seconds=1)[1], 1)
 
     def test_a_missing_program_is_failed(self):
-        self.assertEqual(self.counts("nowhere"), (0, 1))
+        self.assertEqual(self.counts(Job("x", ["build/nowhere"], needs=())), (0, 1))
 
     def script(self, text, code):
-        log = os.path.join(self.directory.name, "script.log")
-        with open(log, "w") as f:
-            f.write(text)
-        self.driver.script_cases("script.py", processes.Run(code, log))
-        return self.driver.result.count()
+        return self.counts(self.program("script", text, f"exit {code}", cases.summary))
 
     def test_unittest_summaries(self):
         self.assertEqual(self.script("Ran 5 tests in 1.0s\n\nOK (skipped=2)\n", 0), (3, 0))
@@ -143,14 +137,29 @@ class Leftovers(unittest.TestCase):
         self.assert_all_have_ended(runner)
 
 
-class Tiers(unittest.TestCase):
-    def test_every_script_is_in_exactly_one_tier(self):
-        ran = []
-        driver = types.SimpleNamespace(build=lambda *_: True, scripts=lambda paths, *_: ran.extend(paths))
-        for tier, stage in (("quick", "smoke"), ("full", "integration")):
-            self.assertIn(stage, stages.TIERS[tier])
-            stages.STAGES[stage][0](driver)
-        self.assertEqual(sorted(ran), stages.scripts())
+class Choosing(unittest.TestCase):
+    def setUp(self):
+        self.tiers = Tiers(all_jobs("release", 1, set()), read_table())
+        self.long = self.tiers.of_tier("long")
+
+    def test_every_row_of_the_table_names_a_job(self):
+        self.assertEqual(set(self.tiers.table) - set(map(self.tiers.row_of, self.tiers.jobs)), set())
+
+    def test_every_job_is_in_exactly_one_tier(self):
+        ran = [name for tier in ("quick", "full", "long") for name in self.tiers.of_tier(tier)]
+        self.assertCountEqual(ran, [name for name, job in self.tiers.jobs.items() if not job.is_build])
+        self.assertCountEqual([job.name for job in self.tiers.plan(ran)], self.tiers.jobs)
+
+    def test_the_parts_make_up_the_long_tier(self):
+        parts = [self.tiers.of_rows(self.tiers.part(number, 3)) for number in (1, 2, 3)]
+        self.assertCountEqual(sum(parts, []), self.long)
+        self.assertNotIn([], parts)
+
+    def test_a_seed_repeats_its_sample_and_samples_reach_every_long_job(self):
+        samples = [self.tiers.sample(seed, run.SAMPLE_SECONDS) for seed in range(500)]
+        self.assertEqual(self.tiers.sample(7, run.SAMPLE_SECONDS), samples[7])
+        self.assertEqual(self.tiers.of_rows(sum(samples, [])), self.long)
+        self.assertLess(max(map(len, samples)), len(self.tiers.long_rows()))
 
     def test_a_misspelt_test_is_refused_with_similar_names(self):
         done = subprocess.run([sys.executable, ROOT + "/tests/run.py", "--test", "efects"], capture_output=True,
