@@ -19,7 +19,7 @@ markdown_extensions:
   - toc:
       permalink: true
       toc_depth: 3
-      slugify: !!python/name:pymdownx.slugs.gfm
+      slugify: !!python/object/apply:pymdownx.slugs.slugify {kwds: {case: lower}}
 nav:
   - Start:
       - Home: index.md
