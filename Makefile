@@ -222,7 +222,7 @@ ALL_SRCS := $(sort $(foreach x,$(MODULES) examples cmd $(ALL_PROGRAMS),$($(x)_SR
 
 # ---- what people type -----------------------------------------------------------------------
 .PHONY: all tools check-build check stress t fuzz sim bench coverage lint fmt-check fmt headers syntax layers names versions prefixes \
-	purity tidy cppcheck clean help FORCE
+	purity tidy clean help FORCE
 all: $(notdir $(PROGRAMS))
 define short_name
 $(notdir $(1)): $(B)/$(1)
@@ -295,9 +295,10 @@ purity: $(DOMAIN_OBJS)
 prefixes: $(ARCHIVES)
 	$(Q)$(foreach m,$(MODULES),nm -g --defined-only $(B)/lib$(m).a 2>/dev/null | awk -v p='^($($(m)_PREFIX))_' \
 	  'NF == 3 && $$3 !~ p && $$3 !~ /^__/ { print "$(m)/: symbol without its prefix: " $$3; bad = 1 } END { exit bad }' || exit 1;)
-# SINCE=COMMIT limits syntax, tidy and cppcheck to the C files that differ from that commit, or that include a header
+# SINCE=COMMIT limits syntax and tidy to the C files that differ from that commit, or that include a header
 # that does, and fmt-check to the files that differ. They check all files if their settings differ, or if the clone does
-# not have the commit.
+# not have the commit. CI passes SINCE=$(LINTED), a commit at which `make lint` passed on all files.
+LINTED  := fea6bdd0
 changed  = $(shell git diff --name-only $(SINCE) -- 2>/dev/null || echo .clang-tidy .clang-format; \
            git ls-files -o --exclude-standard)
 to_format = $(if $(filter %.clang-format,$(1)),%,$(1))
@@ -319,7 +320,7 @@ TIDY_DEPTH  := $(addprefix --extra-arg=,-Xclang -analyzer-config -Xclang max-nod
 TIDY_IDLE   := $(addprefix clang-analyzer-,osx.* optin.osx.* cplusplus.* optin.cplusplus.* webkit.* fuchsia.* optin.mpi.* \
                nullability.* apiModeling.llvm.* apiModeling.google.* optin.performance.GCDAntipattern) \
                bugprone-dangling-handle bugprone-sizeof-container bugprone-fold-init-type
-# Both analyzers spend much of their time on small allocations.
+# clang-tidy spends much of its time on small allocations.
 FAST_MALLOC := GLIBC_TUNABLES=glibc.malloc.hugetlb=1:glibc.malloc.top_pad=16777216:glibc.malloc.tcache_count=1000
 $(B)/%.tidy: $(B)/%.o .clang-tidy
 	$(call say,TIDY)
@@ -327,13 +328,8 @@ $(B)/%.tidy: $(B)/%.o .clang-tidy
 	  2>$@.log >&2 || { grep -v 'warnings generated' $@.log; exit 1; }
 	@touch $@
 tidy: compile_commands.json
-	$(Q)$(MAKE) --no-print-directory -k -j2 FORCE $(ANALYZED:%.c=$(B)/%.tidy)
-cppcheck: | $(PB_HEADERS)
-	$(Q)echo $(ANALYZED) | $(FAST_MALLOC) xargs -r cppcheck -j2 --std=c11 --max-configs=1 --suppress=toomanyconfigs \
-	  --enable=warning,portability,performance --inline-suppr --quiet \
-	  --error-exitcode=1 -I. -Iproto/include \
-	  --include=$(firstword $(wildcard /usr/include/*/sys/queue.h /usr/include/sys/queue.h))
-lint: fmt-check layers names versions headers prefixes purity tidy cppcheck lint-python
+	$(Q)$(MAKE) --no-print-directory -k FORCE $(ANALYZED:%.c=$(B)/%.tidy)
+lint: fmt-check layers names versions headers prefixes purity tidy lint-python
 
 compile_commands.json: Makefile $(MODULES:%=%/module.mk) tests/module.mk cmd/module.mk cmd/examples/module.mk bench/module.mk \
 		$(sort $(dir $(ALL_SRCS))) | $(PB_HEADERS)

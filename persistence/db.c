@@ -344,7 +344,6 @@ static rocksdb_slicetransform_t *named_transform(void)
 	typedef rocksdb_slicetransform_t *without_range(
 		void *, void (*)(void *), prefix_fn *, test_fn *, const char *(*)(void *));
 	void (*create)(void) = (void (*)(void))rocksdb_slicetransform_create;
-	/* cppcheck cannot parse this inside the condition. */
 	bool takes_range = _Generic(&rocksdb_slicetransform_create,
 		with_range *: true,
 		without_range *: false);

@@ -57,7 +57,6 @@ void pr_blocking_keep(struct troupe_answer *out, const struct troupe_answer *ans
 	rt_bytes_put(id, rt_bytes_of(answer->command_id, answer->command_id_size));
 	out->payload = block + text;
 	out->command_id = id;
-	/* cppcheck-suppress memleak ; out->error is the block */
 }
 
 static void blocking_wake(void *arg, const struct troupe_answer *answer)

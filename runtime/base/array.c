@@ -55,7 +55,6 @@ bool rt_ring_grow(void *items, size_t item_size, uint32_t *head, uint32_t *mask)
 	memcpy(items, &ring, sizeof(ring));
 	*head = 0;
 	*mask = (uint32_t)(cap - 1);
-	/* cppcheck-suppress memleak ; the ring was stored through `items` */
 	return true;
 }
 

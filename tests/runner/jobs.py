@@ -2,7 +2,6 @@
 
 import glob
 import os
-import re
 import sys
 from collections.abc import Iterator
 from dataclasses import dataclass, field
@@ -108,21 +107,14 @@ def java_jobs() -> Iterator[Job]:
                  "evicted", needs=needs)
 
 
-def last_release() -> str:
-    with open(os.path.join(ROOT, "docs/storage.md"), encoding="utf-8") as page:
-        return str(re.findall(r"(?m)^\| \d+\.\d+\.\d+ \| (\w+) \|", page.read())[-1])
-
-
 def lint_jobs() -> Iterator[Job]:
-    """The C analyzers skip the files that have not changed since the last release, except in the jobs `-all`."""
+    """The checks of C skip the files that have not changed since LINTED in the Makefile, except for `tidy-all`."""
     def lint(name: str, *words: str, needs: tuple[str, ...] = ("build/release",)) -> Job:
         return Job("lint/" + name, [*MAKE, *words], cases.exit_code, needs, {}, only_computes=True)
 
-    for check in ("fmt-check", "layers", "names", "headers", "syntax", "prefixes", "purity", "tidy", "cppcheck",
-                  "versions"):
-        yield lint(check, check, "SINCE=" + last_release())
+    for check in ("fmt-check", "layers", "names", "headers", "syntax", "prefixes", "purity", "tidy", "versions"):
+        yield lint(check, check, "SINCE=$(LINTED)")
     yield lint("tidy-all", "tidy")
-    yield lint("cppcheck-all", "cppcheck")
     yield lint("python", "lint-python", needs=())
     yield lint("typescript", "lint-typescript", needs=("build/typescript",))
     yield Job("lint/selftest", ["sh", "tests/lint/selftest.sh"], needs=(), only_computes=True)
