@@ -27,6 +27,7 @@
 #include <signal.h>
 #include <stdarg.h>
 #include <stdatomic.h>
+#include <stdbool.h> /* Tests compile this file with cc, which may not know C23. */
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
