@@ -510,6 +510,24 @@ static void operator_note_abort(
 	}
 }
 
+/* Clears the projection's last error after a take-over, because that error asked for it. An error
+ * of the feed stays, since a take-over does not change the position. */
+static void operator_note_take_over(const struct ac_consumer_session *session)
+{
+	const Troupe__Consumers__Ask *ask = session->action->message;
+	struct ac_consumer *consumer;
+	if (strcmp(ask->verb, "take-over") != 0) {
+		return;
+	}
+	TAILQ_FOREACH (consumer, &session->consumer->host->consumers, in_host) {
+		if (ac_claims_is_of(consumer, session->consumer->entry) &&
+			consumer->stream.gone == NULL && !consumer->stream.has_missed) {
+			free(consumer->error);
+			consumer->error = NULL;
+		}
+	}
+}
+
 void ac_consumer_action_end(
 	struct ac_consumer_session *session, const Troupe__Consumers__Result *result)
 {
@@ -525,6 +543,7 @@ void ac_consumer_action_end(
 		/* Force a delivery to the worker, because its result updates the count of parked
 		 * events. */
 		session->verify = true;
+		operator_note_take_over(session);
 		ac_reply_message(waiter->call, &listing.base);
 		waiter->finished = true;
 	} else if (result != NULL) {

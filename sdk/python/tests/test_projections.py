@@ -363,6 +363,19 @@ class WithSqlite(Projected):
         await seen.reached(at, 60)
         self.assertEqual(self.rows(), of(1, 1))
 
+    async def test_a_take_over_ends_the_error_that_asked_for_it(self) -> None:
+        seen = self.seen()
+        async with await self.work(seen):
+            for n in 1, 2:
+                await seen.reached(await self.add(n), 60)
+        self.sql("""UPDATE troupe_projections SET state = replace(state, '"cluster":"', '"cluster":"ff')""")
+        await self.work(seen)
+        await self.state("another history")
+        await self.verb("take-over")
+        await seen.reached(await self.add(3), 60)
+        await self.state("running")
+        self.assertNotIn("take-over", json.dumps(await self.verb("status")))
+
     async def test_a_worker_of_another_cluster_leaves_the_tables_alone(self) -> None:
         seen = self.seen()
         await self.work(seen)
