@@ -173,6 +173,8 @@ const struct tr_command tr_commands[] = {
 		"troupe generate java --package com.example.shop --out src/main/java\n"
 		"troupe generate python --out shop.py --check\n",
 		1, TR_WORDS_MAX, TR_FLAG_CLIENT | TR_FLAG_GENERATE, tr_generate},
+	{"proto", "", "print troupe.proto, the messages for a client that uses nng", "",
+		"troupe proto > troupe.proto\n", 0, 0, 0, tr_proto},
 	{"release list", "", "list the releases of the types that workers run",
 		"A release is one version of the program that implements a type. The newest is\n"
 		"listed first. WORKERS are the workers connected to the node that you call, and\n"

@@ -13,6 +13,7 @@ enum tr_exit tr_events(const struct tr_options *options);
 enum tr_exit tr_state(const struct tr_options *options);
 enum tr_exit tr_entities(const struct tr_options *options);
 enum tr_exit tr_generate(const struct tr_options *options);
+enum tr_exit tr_proto(const struct tr_options *options);
 enum tr_exit tr_feed(const struct tr_options *options);
 enum tr_exit tr_view(const struct tr_options *options);
 enum tr_exit tr_queue(const struct tr_options *options);

@@ -13,7 +13,7 @@ static const struct help_section {
 	const char *title;
 	const char *words[10]; /* ends with NULL */
 } help_sections[] = {
-	{"Development", {"init", "dev", "generate"}},
+	{"Development", {"init", "dev", "generate", "proto"}},
 	{"Entities", {"send", "query", "events", "state", "entities", "types", "describe"}},
 	{"Event feeds and their consumers", {"feed", "queue", "consumer", "outlet", "inlet"}},
 	{"Projections and their views", {"view", "projection"}},

@@ -193,7 +193,7 @@ class Examples(Shell):
         let_the_clock_move()
 
     def test_every_example_runs(self) -> None:
-        self.all_of("version", "help", "init", "completion")
+        self.all_of("version", "help", "init", "completion", "proto")
         os.mkdir(self.path("backup"))
         with SafeNode(data=self.path("troupe-data"), args=["--shards", "2", "--roles", "write,view"]) as node, \
                 socket.create_server(("127.0.0.1", 0)) as receiver, node.local() as self.client:

@@ -387,6 +387,12 @@ static enum tr_exit run_verdict(struct run *run)
 		run->options->url, troupe_code_name(answer.code), drawn.call.type, drawn.id,
 		drawn.call.name);
 	enum tr_exit code = tr_client_report(run->options, run->clients[0], &drawn.call, &answer);
+	if (answer.code == TROUPE_NOT_FOUND && !run->plan->mix.load.at[0].json) {
+		tr_terminal_error(
+			"by default bench deposits to the example type account, which the "
+			"nodes of `troupe cluster up 3` have; for a type of your own, give "
+			"--type TYPE --command 'NAME JSON'");
+	}
 	free(buffer);
 	return code;
 }

@@ -387,6 +387,7 @@ static void up_print_banner(const struct up *up, const struct tr_topology *topol
 	printf("Try it in another terminal:\n"
 	       "  export TROUPE_URL=%s\n"
 	       "  troupe send account/alice Open\n"
+	       "  troupe bench --table\n"
 	       "  troupe cluster status --watch\n"
 	       "  kill -9 %d            and see who leads instead\n"
 	       "  troupe cluster check\n"
