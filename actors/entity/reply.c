@@ -3,6 +3,8 @@
 
 #include "actors/call/content_hash.h"
 #include "actors/module/crash_blame.h"
+#include "proto/field.h"
+#include "proto/guess.h"
 #include "proto/json_value.h"
 #include "proto/troupe.pb-c.h"
 #include "proto/validate.h"
@@ -10,6 +12,39 @@
 #include "runtime/base/text.h"
 
 #define NAME_SHOWN 80u /* most bytes of an unknown name that an error quotes */
+
+/* Returns true if the payload is valid as this message, and begins with one of its fields. Without
+ * the second condition, much text would pass as unknown fields. */
+static bool reply_is_protobuf(const ProtobufCMessageDescriptor *descriptor, struct rt_bytes payload)
+{
+	struct pr_field first;
+	return pr_validate(descriptor, payload, NULL) == RT_OK &&
+	       pr_field_next(&payload, &first) > 0 &&
+	       protobuf_c_message_descriptor_get_field(descriptor, first.number) != NULL;
+}
+
+/* Fails a call whose payload cannot be decoded for the reason `why`. If the payload is in the other
+ * encoding than the call's field `json` says, the error says that instead. */
+static void reply_bad_payload(
+	struct ac_call *call, const ProtobufCMessageDescriptor *descriptor, const char *why)
+{
+	const uint32_t code = TROUPE__CODE__CODE_BAD_REQUEST;
+	const bool is_json = pr_format_guess(call->in.payload) == PR_FORMAT_JSON;
+	if (!call->in.json && is_json) {
+		ac_call_fail(call, code,
+			"the payload looks like JSON, but the call says that it is protobuf; set "
+			"the call's field json to true");
+	} else if (!call->in.json) {
+		ac_call_fail(call, code, "%s; the payload must be protobuf of the message %s", why,
+			descriptor->name);
+	} else if (!is_json && reply_is_protobuf(descriptor, call->in.payload)) {
+		ac_call_fail(call, code,
+			"the payload looks like protobuf, but the call says that it is JSON; send "
+			"JSON, or over nng set the call's field json to false");
+	} else {
+		ac_call_fail(call, code, "%s", why);
+	}
+}
 
 ProtobufCMessage *ac_payload_read(
 	struct ac_codec *codec, struct ac_call *call, const ProtobufCMessageDescriptor *descriptor)
@@ -35,7 +70,7 @@ ProtobufCMessage *ac_payload_read(
 	}
 	rt_bytes_free(packed);
 	if (message == NULL) {
-		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST, "%s", info.text);
+		reply_bad_payload(call, descriptor, info.text);
 	}
 	return message;
 }
@@ -50,7 +85,7 @@ void *ac_payload_unpack(struct ac_call *call, const ProtobufCMessageDescriptor *
 	void *message = err == RT_OK ? pr_validate_unpack(descriptor, NULL, bytes) : NULL;
 	rt_bytes_free(packed);
 	if (message == NULL) {
-		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST, "%s",
+		reply_bad_payload(call, descriptor,
 			err != RT_OK ? info.text : "the payload cannot be decoded");
 	}
 	return message;
@@ -101,8 +136,11 @@ bool ac_payload_check(struct ac_codec *codec, struct ac_call *call,
 		struct rt_errinfo info;
 		uint64_t hash = 0;
 		if (pr_json_take_object(&codec->arena, out, &hash, &info) != RT_OK) {
+			const bool meant_json =
+				call->in.json &&
+				pr_format_guess(call->in.payload) != PR_FORMAT_BINARY;
 			ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST, "%s%s",
-				call->in.json ? "" : "payloads of this type are JSON: ", info.text);
+				meant_json ? "" : "payloads of this type are JSON: ", info.text);
 			return false;
 		}
 		call->content = ac_content_of_hash(&call->in, hash);

@@ -385,7 +385,7 @@ static const char *feed_read_request(struct sh_feed_request *request)
 	struct rt_bytes payload = request->call->in.payload;
 	Troupe__ReadFeed *in = pr_validate_unpack(&troupe__read_feed__descriptor, NULL, payload);
 	if (in == NULL) {
-		return "payload is not a ReadFeed message";
+		return "payload is not a ReadFeed message, which is always protobuf";
 	}
 	const char *wrong = sh_filter_parse(&request->filter, in, feed->options.shard_count);
 	request->marked = in->marked;

@@ -8,6 +8,9 @@
 #include <sys/param.h>
 
 #include "cmd/trouped/http/http_core.h"
+#include "cmd/trouped/rpc/frames.h"
+#include "proto/troupe.pb-c.h"
+#include "proto/wire.h"
 
 #define IDLE_MS              60000u
 /* A body may take BODY_MS, and a millisecond more for each BODY_RATE bytes that have arrived. */
@@ -190,6 +193,43 @@ static void http_conn_write(struct td_http_conn *conn)
 
 /* ---- input ---- */
 
+/* Tells a client of nng's REQ protocol that it has the wrong port. It can show an error only as the
+ * response to a request, so this function greets it, and waits for the start of its first request.
+ * `input` is all that the client has sent. Returns true once the response is sent. */
+static bool http_conn_reject_nng(struct td_http_conn *conn, struct rt_bytes input)
+{
+	/* With UNAVAILABLE, a client that knows other nodes goes on to those. */
+	const struct pr_answer answer = {.code = TROUPE__CODE__CODE_UNAVAILABLE,
+		.lasting = true,
+		.error = rt_bytes_str("this is the HTTP port; dial the node's --rpc address, by "
+				      "default 10 ports lower")};
+	const size_t size = input.size;
+	struct td_frames frames = {0};
+	struct td_reply_route route;
+	struct rt_bytes output = rt_bytes_of(TD_GREETING, TD_GREETING_BYTES), body;
+	uint8_t response[256];
+	if (conn->state == TD_CONN_IDLE) {
+		td_http_conn_set_state(conn, TD_CONN_HEADER);
+		td_http_conn_send(conn, &output, 1);
+	}
+	const enum td_framed found = td_frames_next(&frames, &input, &route, &body);
+	const bool has_route = found == TD_FRAMED_REQUEST ||
+			       (found == TD_FRAMED_NOTHING && td_frames_route(&frames, &route));
+	if (has_route) {
+		uint8_t *at =
+			td_frames_head_put(&frames, response, &route, pr_answer_size(&answer));
+		output = rt_bytes_of(response, (size_t)(pr_answer_put(at, &answer) - response));
+		td_http_conn_send(conn, &output, 1);
+		/* Close only after a while: nng may drop a response if the connection ends before
+		 * the program has asked for it. */
+		td_http_conn_set_state(conn, TD_CONN_LINGERING);
+	} else if (size > TD_HEAD_MAX || found == TD_FRAMED_BROKEN) {
+		td_net_conn_close(&conn->base);
+	}
+	td_frames_done(&frames);
+	return has_route;
+}
+
 /* Returns the number of bytes consumed, or 0 if the header is incomplete or has to wait. */
 static size_t http_conn_take_header(struct td_http_conn *conn, const char *data, size_t size)
 {
@@ -202,6 +242,9 @@ static size_t http_conn_take_header(struct td_http_conn *conn, const char *data,
 	if (conn->served_once && !conn->trusted) {
 		rt_handshake_queue_push(&conn->server->net.handshakes, &conn->base.unauth);
 		return 0;
+	}
+	if (size >= TD_GREETING_BYTES && memcmp(data, TD_REQ_GREETING, TD_GREETING_BYTES) == 0) {
+		return http_conn_reject_nng(conn, rt_bytes_of(data, size)) ? size : 0;
 	}
 	size_t taken = td_parser_head_size(data, size, conn->looked);
 	conn->looked = taken == 0 ? size : 0;

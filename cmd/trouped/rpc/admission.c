@@ -5,6 +5,8 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+#include "proto/field.h"
+#include "proto/guess.h"
 #include "proto/troupe.pb-c.h"
 #include "proto/validate.h"
 #include "runtime/base/budget.h"
@@ -40,6 +42,19 @@ void td_admission_add_peer(struct td_peer *peer, const struct td_peer_ops *ops)
 	}
 }
 
+void td_admission_warn_of_protocol(struct td_peer *peer, const char *protocol)
+{
+	struct td_rpc_server *server = peer->server;
+	uint64_t now_ms = peer->conn.accepted_ms;
+	if (server->protocol_warned_ms == 0 ||
+		now_ms >= server->protocol_warned_ms + WARN_EVERY_MS) {
+		server->protocol_warned_ms = now_ms;
+		rt_log(RT_LOG_WARN, "rpc",
+			"rejecting a client whose nng protocol is %s; it must use a REQ socket",
+			protocol);
+	}
+}
+
 /* Writes the same response for each call of the message, or for the first PR_CALLS_MAX. */
 static void admission_put_for_each_call(const struct td_incoming *request, struct pr_answer one)
 {
@@ -66,8 +81,13 @@ void td_admission_reject_plaintext(
 	struct td_peer *peer, const struct td_reply_route *route, struct rt_bytes body)
 {
 	const struct td_incoming request = {.peer = peer, .route = route, .body = body};
-	const struct pr_answer one = {.code = TROUPE__CODE__CODE_UNAUTHENTICATED,
-		.error = rt_bytes_str("this port speaks TLS: use tls+tcp:// in place of tcp://")};
+	static const char text[] = "this port speaks TLS: use tls+tcp:// in place of tcp://";
+	const struct pr_answer one = {
+		.code = TROUPE__CODE__CODE_UNAUTHENTICATED, .error = rt_bytes_str(text)};
+	if (pr_batch_next(&body, &(struct pr_call){0}) != 1) {
+		td_admission_reject_message(&request, one.code, text);
+		return;
+	}
 	admission_put_for_each_call(&request, one);
 	peer->ops->send(peer, route);
 }
@@ -109,6 +129,46 @@ void td_admission_reject_calls(const struct td_incoming *request, uint32_t code,
 	peer->ops->send(peer, request->route);
 }
 
+/* Returns true if the body is a valid Call, and has a field of Call that a Batch cannot have. Field
+ * 2 shows nothing, because it is a string in both messages. */
+static bool admission_is_bare_call(struct rt_bytes body)
+{
+	const ProtobufCMessageDescriptor *call = &troupe__call__descriptor;
+	struct pr_field field;
+	if (pr_validate(call, body, NULL) != RT_OK) {
+		return false;
+	}
+	while (pr_field_next(&body, &field) > 0) {
+		if (field.number != PR_BATCH_TOKEN &&
+			protobuf_c_message_descriptor_get_field(call, field.number) != NULL) {
+			return true;
+		}
+	}
+	return false;
+}
+
+/* Rejects a body that is no Batch with calls. Names the mistake if it is a common one, and otherwise
+ * gives `why`. */
+static void admission_reject_no_batch(const struct td_incoming *request, const char *why)
+{
+	const enum pr_format format = pr_format_guess(request->body);
+	char text[RT_ERRINFO_TEXT + 200];
+	if (request->body.size == 0) {
+		why = "the request is empty";
+	} else if (format == PR_FORMAT_JSON) {
+		why = "the request is JSON, which only the HTTP port takes";
+	} else if (format == PR_FORMAT_TEXT) {
+		why = "the request is text, which protoc --encode troupe.Batch can encode";
+	} else if (admission_is_bare_call(request->body)) {
+		why = "the request is a Call without a Batch around it";
+	}
+	snprintf(text, sizeof(text),
+		"%s; send a troupe.Batch of calls in binary protobuf (`troupe proto` prints the "
+		"messages, and docs/protocol.md has examples)",
+		why);
+	td_admission_reject_message(request, TROUPE__CODE__CODE_BAD_REQUEST, text);
+}
+
 bool td_admission_reject_malformed(const struct td_incoming *request, uint32_t count)
 {
 	struct rt_errinfo info;
@@ -124,11 +184,13 @@ bool td_admission_reject_malformed(const struct td_incoming *request, uint32_t c
 		err = rt_errinfo_set(
 			&info, RT_E_TOOLARGE, "a message may hold at most %u calls", PR_CALLS_MAX);
 	}
-	if (err != RT_OK) {
-		td_admission_reject_message(request,
-			err == RT_E_TOOLARGE ? TROUPE__CODE__CODE_TOO_LARGE
-					     : TROUPE__CODE__CODE_BAD_REQUEST,
-			info.text);
+	if (err == RT_OK && count == 0) {
+		err = rt_errinfo_set(&info, RT_E_PROTO, "the request has no calls");
+	}
+	if (err == RT_E_TOOLARGE) {
+		td_admission_reject_message(request, TROUPE__CODE__CODE_TOO_LARGE, info.text);
+	} else if (err != RT_OK) {
+		admission_reject_no_batch(request, info.text);
 	}
 	return err != RT_OK;
 }

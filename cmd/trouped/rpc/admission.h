@@ -49,6 +49,9 @@ static inline struct td_thread_counters *td_peer_counters(const struct td_peer *
 /* Initializes a new peer on the accept loop, after td_net_admit. Counts and logs a peer that was
  * not admitted. */
 void td_admission_add_peer(struct td_peer *peer, const struct td_peer_ops *ops);
+/* Logs, at most once a minute, that a client has connected with an SP protocol other than REQ. Only
+ * the accept loop may call this. */
+void td_admission_warn_of_protocol(struct td_peer *peer, const char *protocol);
 /* Responds with UNAUTHENTICATED to a plaintext message on a port that requires TLS. */
 void td_admission_reject_plaintext(
 	struct td_peer *peer, const struct td_reply_route *route, struct rt_bytes body);
@@ -59,8 +62,8 @@ void td_admission_reject_message(
 RT_PRINTF(4, 5)
 void td_admission_reject_calls(const struct td_incoming *request, uint32_t code,
 	uint32_t retry_after_ms, const char *format, ...);
-/* Returns true if the message is malformed or too large, and then sends a response that says where
- * and why. */
+/* Returns true if the message is malformed, too large or without calls, and then sends a response
+ * that says where and why. */
 bool td_admission_reject_malformed(const struct td_incoming *request, uint32_t count);
 /* Returns true if the message is over a limit, and then sends BUSY or UNAVAILABLE for each call.
  * Otherwise it may count the message against its token's fair share of messages in flight, and then

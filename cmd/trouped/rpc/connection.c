@@ -15,10 +15,22 @@
 #define OUTPUT_BACKPRESSURE_BYTES ((size_t)1 << 20)
 /* A client that transfers less than this within the stall timeout has stalled. */
 #define PROGRESS_BYTES            ((size_t)16 << 10)
+/* The node's greeting waits this long for the client's first bytes, because an HTTP client could not
+ * show a response that follows the greeting. Clients of SP send their greeting at once, so only one
+ * that waits for the node's is delayed. */
+#define GREETING_WAIT_MS          1000u
+/* The response to HTTP and to a wrong SP protocol. A client of nng cannot show it, but its dial then
+ * fails with "Protocol error". After a greeting, nng would silently redial forever. */
+#define WRONG_PROTOCOL                                                                            \
+	"HTTP/1.1 400 Bad Request\r\nConnection: close\r\nContent-Type: application/json\r\n\r\n" \
+	"{\"error\":\"this is the RPC port, for a REQ socket of nng; HTTP is at the node's "      \
+	"--http "                                                                                 \
+	"address, by default 10 ports higher\"}\n"
 
 struct td_connection {
 	struct td_peer peer;
 	bool needs_tls;
+	bool has_greeted; /* The node's greeting, or WRONG_PROTOCOL, is in the output or sent. */
 	struct rt_timer pause_reads;
 	bool paused; /* Reading is paused until the timer pause_reads fires. */
 	struct td_frames frames;
@@ -49,6 +61,20 @@ static bool rpc_connection_flush(struct td_net_conn *conn)
 	ssize_t size = td_stream_flush(&conn->stream);
 	connection_of(conn)->progress_bytes += size > 0 ? (size_t)size : 0;
 	return size >= 0;
+}
+
+/* Appends the connection's first output, and ends the wait for the client's first bytes. */
+static void connection_greet(struct td_net_conn *conn, struct rt_bytes greeting)
+{
+	uint8_t *at = td_stream_append(&conn->stream, greeting.size);
+	if (at != NULL) {
+		rt_bytes_put(at, greeting);
+	} else {
+		(void)shutdown(conn->stream.fd, SHUT_RDWR);
+	}
+	connection_of(conn)->has_greeted = true;
+	td_net_conn_set_stalled(conn, false);
+	rt_timer_stop(td_net_conn_loop(conn)->thread, &conn->timer);
 }
 
 static void connection_unanswer(struct td_connection *connection)
@@ -117,7 +143,8 @@ static void connection_update(struct td_net_conn *conn)
 	if (stalls && !conn->stalled) {
 		connection->progress_bytes = 0;
 		td_net_conn_set_stalled(conn, true);
-		rt_timer_start(loop->thread, &conn->timer, options->stall_timeout_ms);
+		rt_timer_start(loop->thread, &conn->timer,
+			connection->has_greeted ? options->stall_timeout_ms : GREETING_WAIT_MS);
 	}
 	td_net_conn_hold(conn, connection->frames.kept_cap + held);
 	connection_evict_stalled(loop, options->held_bytes_max);
@@ -220,6 +247,20 @@ static void connection_pause_reads(struct td_peer *peer, uint32_t ms)
 
 /* ---- input ---- */
 
+/* Responds to the client's first bytes. If they are of another protocol, the decoder of frames then
+ * rejects them, which closes the connection. */
+static void connection_answer_first(struct td_net_conn *conn, struct rt_bytes input)
+{
+	const char *protocol = td_frames_other_protocol(input);
+	const bool is_http = input.data[0] >= 'A' && input.data[0] <= 'Z';
+	if (protocol != NULL) {
+		td_admission_warn_of_protocol(&connection_of(conn)->peer, protocol);
+	}
+	connection_greet(conn, protocol != NULL || is_http
+				       ? rt_bytes_str(WRONG_PROTOCOL)
+				       : rt_bytes_of(TD_GREETING, TD_GREETING_BYTES));
+}
+
 /* Dispatches the complete messages in `input`. Returns their number, or -1 if the framing is
  * broken. */
 static int connection_take(struct td_net_conn *conn, struct rt_bytes input)
@@ -248,6 +289,9 @@ static void connection_receive(struct td_net_conn *conn)
 	struct td_connection *connection = connection_of(conn);
 	const uint8_t *input = td_net_conn_loop(conn)->input;
 	ssize_t size = td_net_conn_read(conn, TD_NET_READ_BYTES);
+	if (!connection->has_greeted && size > 0) {
+		connection_answer_first(conn, rt_bytes_of(input, (size_t)size));
+	}
 	int requests = size < 0 ? -1 : connection_take(conn, rt_bytes_of(input, (size_t)size));
 	if (conn->state != TD_NET_SERVED) {
 		return;
@@ -270,9 +314,7 @@ static void connection_receive(struct td_net_conn *conn)
 		if (connection->answered || conn->stream.blocked) {
 			connection_update(conn);
 		} else {
-			/* Sends the protocol's greeting, which had to wait until it was known
-			 * whether the client speaks TLS. */
-			connection_send_now(conn);
+			connection_send_now(conn); /* sends the node's greeting */
 		}
 	}
 }
@@ -297,12 +339,19 @@ static void connection_ready(struct td_net_conn *conn, int events)
 	}
 }
 
-/* Handles the stall timeout. Polls once more first, in case this thread was slow and not the
- * client. Any progress restarts or stops the timer; timer.place is 0 while it is not running. */
+/* Handles the stall timeout, or the end of GREETING_WAIT_MS. Polls once more first, in case this
+ * thread was slow and not the client. Any progress restarts or stops the timer; timer.place is 0
+ * while it is not running. */
 static void connection_timeout(struct td_net_conn *conn)
 {
 	connection_ready(conn, conn->events);
-	if (conn->stalled && conn->timer.place == 0) {
+	if (!conn->stalled || conn->timer.place != 0) {
+		return;
+	}
+	if (!connection_of(conn)->has_greeted) {
+		connection_greet(conn, rt_bytes_of(TD_GREETING, TD_GREETING_BYTES));
+		connection_send_now(conn);
+	} else {
 		connection_cut_off(conn,
 			"the rest of the message did not come in time; closing the connection");
 	}
@@ -321,12 +370,6 @@ static void connection_accepted(struct td_net_conn *conn, const struct td_listen
 	connection->frames.ipc = socket->ipc;
 	connection->needs_tls = socket->tls && !options->lenient;
 	rt_timer_init(&connection->pause_reads, connection_on_pause_end);
-	uint8_t *greeting = td_stream_append(&conn->stream, TD_GREETING_BYTES);
-	if (greeting != NULL) {
-		memcpy(greeting, TD_GREETING, TD_GREETING_BYTES);
-	} else {
-		(void)shutdown(conn->stream.fd, SHUT_RDWR);
-	}
 }
 
 static void connection_leaving(struct td_net_conn *conn)

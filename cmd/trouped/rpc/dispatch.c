@@ -340,8 +340,7 @@ static bool dispatch_await_token(struct td_message *message)
 	struct td_peer *peer = message->peer;
 	struct td_rpc_server *server = message->server;
 	size_t bytes = dispatch_pending_bytes(message);
-	if (message->count == 0 || peer->auth_pending == AUTH_PENDING_MAX ||
-		peer->messages == TD_PEER_MESSAGES_MAX ||
+	if (peer->auth_pending == AUTH_PENDING_MAX || peer->messages == TD_PEER_MESSAGES_MAX ||
 		atomic_load_explicit(&server->auth_pending_bytes, memory_order_relaxed) + bytes >
 			AUTH_PENDING_BYTES) {
 		return false;
@@ -376,10 +375,7 @@ static void dispatch_authenticate(
 			return;
 		}
 	} else if (found == TD_AUTH_DENIED) {
-		if (message->count > 0) {
-			td_auth_audit_denied_call(
-				auth, &message->caller, &message->calls[0].in, &refusal);
-		}
+		td_auth_audit_denied_call(auth, &message->caller, &message->calls[0].in, &refusal);
 		td_admission_reject_calls(request, refusal.code, refusal.retry_after_ms, "%.*s",
 			(int)refusal.error.size, (const char *)refusal.error.data);
 	} else if (dispatch_await_token(message)) {
@@ -404,8 +400,8 @@ void td_dispatch_message(
 	/* A body that the batch parser accepts is valid unless it has too many fields, and each
 	 * field takes at least two bytes. So the full validation runs only for large messages, and
 	 * to describe what is wrong with malformed ones. */
-	bool plain = pr_batch_count(body, &count, &request.token) && count <= PR_CALLS_MAX &&
-		     body.size <= (size_t)2 * PR_FIELDS_MAX;
+	bool plain = pr_batch_count(body, &count, &request.token) && count > 0 &&
+		     count <= PR_CALLS_MAX && body.size <= (size_t)2 * PR_FIELDS_MAX;
 	if (!plain && td_admission_reject_malformed(&request, count)) {
 		return;
 	}

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define REQ_GREETING "\0SP\0\0\x30\0\0"
+#define NUMBER_AT    5u /* where a greeting has the low byte of its protocol's number */
 #define LENGTH_BYTES 8u
 #define HOP_BYTES    4u
 #define IPC_MESSAGE  1u
@@ -33,7 +33,7 @@ static bool frames_fill_head(struct td_frames *frames, struct rt_bytes *input, s
 static bool frames_read_greeting(struct td_frames *frames, struct rt_bytes *input)
 {
 	bool whole = frames_fill_head(frames, input, TD_GREETING_BYTES);
-	if (memcmp(frames->head, REQ_GREETING, frames->head_size) != 0) {
+	if (memcmp(frames->head, TD_REQ_GREETING, frames->head_size) != 0) {
 		return false;
 	}
 	if (whole) {
@@ -132,6 +132,26 @@ enum td_framed td_frames_next(struct td_frames *frames, struct rt_bytes *input,
 		}
 	}
 	return found;
+}
+
+const char *td_frames_other_protocol(struct rt_bytes input)
+{
+	/* A greeting is "\0SP\0", a protocol's number in two bytes, and two reserved bytes. */
+	static const struct {
+		uint8_t number;
+		const char *name;
+	} others[] = {{0x10, "PAIR"}, {0x11, "PAIR"}, {0x20, "PUB"}, {0x21, "SUB"}, {0x31, "REP"},
+		{0x50, "PUSH"}, {0x51, "PULL"}, {0x62, "SURVEYOR"}, {0x63, "RESPONDENT"},
+		{0x70, "BUS"}};
+	if (input.size < TD_GREETING_BYTES || memcmp(input.data, TD_REQ_GREETING, NUMBER_AT) != 0) {
+		return NULL;
+	}
+	for (size_t i = 0; i < sizeof(others) / sizeof(others[0]); i++) {
+		if (others[i].number == input.data[NUMBER_AT]) {
+			return others[i].name;
+		}
+	}
+	return NULL;
 }
 
 bool td_frames_incomplete(const struct td_frames *frames)

@@ -16,6 +16,7 @@
 #include "runtime/base/bytes.h"
 
 #define TD_GREETING        "\0SP\0\0\x31\0\0" /* The first bytes that a REP socket sends. */
+#define TD_REQ_GREETING    "\0SP\0\0\x30\0\0" /* The first bytes that a REQ socket sends. */
 #define TD_GREETING_BYTES  8u
 #define TD_HOPS_MAX        8u
 #define TD_FRAME_BYTES_MAX (PR_FRAME_MAX + 64u) /* the largest frame, including the reply route */
@@ -54,6 +55,9 @@ enum td_framed {
  * valid until the next call. Call it repeatedly until it returns TD_FRAMED_NOTHING. */
 enum td_framed td_frames_next(struct td_frames *frames, struct rt_bytes *input,
 	struct td_reply_route *route, struct rt_bytes *body);
+/* Returns the name of the protocol, such as "PUSH", if `input` begins with the greeting of an SP
+ * socket other than REQ. Otherwise returns NULL. */
+const char *td_frames_other_protocol(struct rt_bytes input);
 /* Returns true if the client's greeting or the rest of a message has yet to arrive. */
 bool td_frames_incomplete(const struct td_frames *frames);
 /* Gets the reply route of the incomplete message. Returns false if there is no such message or its

@@ -88,8 +88,9 @@ struct td_rpc_server {
 	struct td_counters *counters;
 	struct td_ws *ws; /* NULL without a ws:// URL */
 
-	uint64_t last_id;   /* the id of the newest peer */
-	uint64_t warned_ms; /* when the connection limit was last logged */
+	uint64_t last_id;            /* the id of the newest peer */
+	uint64_t warned_ms;          /* when the connection limit was last logged */
+	uint64_t protocol_warned_ms; /* when a client's wrong SP protocol was last logged */
 
 	_Alignas(RT_CACHELINE) _Atomic uint32_t active; /* messages in flight */
 	/* how many of the messages in flight are long polls */

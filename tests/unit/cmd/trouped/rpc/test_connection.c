@@ -145,7 +145,7 @@ static void returns_the_route_and_passes_over_nine_hops(void **state)
 		put(fd, empty, 8 + 4u * hops);
 		if (hops == 8) {
 			get(fd, came, 8 + 4u * hops);
-			assert_memory_equal(came, empty, 8 + 4u * hops);
+			assert_memory_equal(came + 8, empty + 8, 4u * hops);
 		}
 	}
 	close(fd);

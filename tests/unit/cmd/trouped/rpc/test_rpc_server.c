@@ -82,11 +82,13 @@ static void answers_a_malformed_message_once_and_goes_on(void **state)
 	send_bytes(socket, "\x0a\x03\x12\x01\xff", 5);
 	nng_msg *told = NULL;
 	assert_int_equal(nng_recvmsg(socket, &told, 0), 0);
-	assert_true(rt_bytes_equal(first_of(told).error,
-		rt_bytes_str("field calls.type, byte 4: text is not UTF-8 or has a NUL")));
+	assert_true(rt_bytes_has_prefix(first_of(told).error,
+		"field calls.type, byte 4: text is not UTF-8 or has a NUL; send"));
 	nng_msg_free(told);
 	send_bytes(socket, "", 0);
-	nng_msg_free(expect_answers(socket, 0, 0));
+	assert_int_equal(nng_recvmsg(socket, &told, 0), 0);
+	assert_int_equal(first_of(told).code, TROUPE__CODE__CODE_BAD_REQUEST);
+	nng_msg_free(told);
 	send_calls(socket, 5, TROUPE__KIND__KIND_QUERY, (struct rt_bytes){0});
 	nng_msg_free(expect_answers(socket, 5, TROUPE__CODE__CODE_OK));
 	nng_close(socket);
