@@ -21,6 +21,7 @@ interop-sp:
 	$(Q)$(MAKE) --no-print-directory V=release all
 	$(Q)[ -x $(INTEROP)/pynng/bin/python ] || $(PYNNG_PYTHON) -m venv $(INTEROP)/pynng
 	$(Q)$(INTEROP)/pynng/bin/pip install --quiet --disable-pip-version-check pynng==0.9.0
+	$(Q)$(PYTHON) tests/interop/readme_pynng.py
 	$(Q)if command -v go > /dev/null; then \
 	  (cd tests/interop/mangos && $(GO_ENV) go build -o $(CURDIR)/$(INTEROP)/mangos .); \
 	else echo "mangos: skipped, no Go compiler"; rm -f $(INTEROP)/mangos; fi

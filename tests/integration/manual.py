@@ -78,6 +78,19 @@ def dead_links(paths, root=ROOT):
     return dead
 
 
+def reachable(start: str, root: str = ROOT) -> set[str]:
+    """The pages to which a chain of links leads from this one, as in a clone, which has no menu."""
+    found, unread = {start}, [start]
+    while unread:
+        path = unread.pop()
+        for link in Page(path, root).links():
+            target = os.path.normpath(os.path.join(os.path.dirname(path), link.partition("#")[0]))
+            if target.endswith(".md") and target not in found and os.path.exists(os.path.join(root, target)):
+                found.add(target)
+                unread.append(target)
+    return found
+
+
 class Command:
     """A line to type, on the host of that name, and what is printed below it."""
 

@@ -19,7 +19,7 @@ import unittest
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 sys.path.append(os.path.join(sys.path[0], "../interop"))
 
-from manual import ROOT, Command, Page, Reader, commands, dead_links, is_node, own_network  # noqa: E402
+from manual import ROOT, Command, Page, Reader, commands, dead_links, is_node, own_network, reachable  # noqa: E402
 from node import troupe, trouped, well_known_ports  # noqa: E402
 from tutorial import type_pages  # noqa: E402
 from words import wrong_words  # noqa: E402
@@ -101,6 +101,9 @@ class Manuals(unittest.TestCase):
 
     def test_links_lead_somewhere(self):
         self.assertEqual(dead_links(PAGES), [])
+
+    def test_links_lead_from_the_readme_to_every_page(self):
+        self.assertEqual(set(glob.glob("docs/*.md", root_dir=ROOT)) - reachable("README.md"), set())
 
     def test_the_map_is_short_and_has_every_directory(self):
         text = Page("ARCHITECTURE.md").text
