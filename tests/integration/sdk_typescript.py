@@ -149,12 +149,11 @@ class TypeScript(cluster.ClusterTest):
             run_file(f"{BUILT}/test/safe.test.js", **node.environment(node.token("admin", "admin")),
                      PLAIN_URL=plain.url, NODE_DATA=node.data)
 
-    def test_a_node_of_three_dies(self) -> None:
-        first = self.start(3)[0]
+    def test_a_node_of_three_dies_and_then_a_second(self) -> None:
+        first, second, last = self.start(3)
         run_file(f"{BUILT}/test/cluster.test.js", TROUPE_URL=self.url, FIRST_PID=str(first.pid))
-
-    def test_a_feed_at_the_last_node_of_three(self) -> None:
-        last = self.start_and_lose_the_quorum()
+        second.kill9()
+        until(self, lambda: "warning" in self.call("feed", url=last.url).err)
         run_file(f"{BUILT}/test/no-quorum.test.js", TROUPE_URL=last.url, NODE_HTTP="http://%s:%d" % last.http)
 
     def test_a_worker_outlasts_its_node_and_ends_at_sigterm(self) -> None:
