@@ -1,6 +1,6 @@
 import { test } from "node:test";
 import { given } from "troupe/testing";
-import { seat } from "./seats.js";
+import { seat } from "./seats.ts";
 
 test("a seat is booked once", () => {
   given(seat).when("Book", { guest: "ann" }).emits({ Booked: { guest: "ann" } });

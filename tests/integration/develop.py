@@ -121,15 +121,17 @@ class Project(Workspace):
         path = self.project / "package.json"
         path.write_text("{broken")
         self.assertIn("nothing was written: line 1", self.troupe("init", "typescript").stderr)
-        mine = {"type": "commonjs", "dependencies": {"troupe": "file:t.tgz"}, "devDependencies": {"tsx": "4.0.0"},
+        path.write_text('{"type": "commonjs"}')
+        self.assertIn("npm pkg set type=module", self.troupe("init", "typescript").stderr)
+        self.assertEqual(os.listdir(self.project), ["package.json"])
+        mine = {"type": "module", "dependencies": {"troupe": "file:t.tgz"}, "devDependencies": {"typescript": "6"},
                 "scripts": {"test": 'echo "Error: no test specified" && exit 1', "check": "mine"}}
         path.write_text(json.dumps(mine))
         self.assertEqual(self.troupe("init", "typescript").returncode, 0)
         now = json.loads(path.read_text())
-        self.assertEqual((now["type"], now["dependencies"], now["devDependencies"]["tsx"], now["scripts"]["check"]),
-                         ("commonjs", mine["dependencies"], "4.0.0", "mine"))
-        self.assertIn("counter.test.ts", now["scripts"]["test"])
-        self.assertIn("typescript", now["devDependencies"])
+        self.assertEqual((now["dependencies"], now["devDependencies"]["typescript"], now["scripts"]),
+                         (mine["dependencies"], "6", {"test": "node --test", "check": "mine"}))
+        self.assertIn("@types/node", now["devDependencies"])
 
     def test_the_node_fires_schedules_and_refuses_bad_requests(self):
         with subprocess.Popen([trouped(), "--ephemeral", "--examples", "yes", "--projection", "bank_totals"],

@@ -158,10 +158,9 @@ class Story(unittest.TestCase):
     def test_typescript(self) -> None:
         self.do("make", "-C", ROOT, "typescript")
         self.start_node()
-        built = Path(ROOT, "build/typescript")
-        self.copy([*built.glob("shop/*.js"), built / "package.json"])
-        os.symlink(built / "node_modules", self.folder + "/node_modules")
-        self.start("node", "main.js")
+        self.copy([*sources("typescript"), SHOP / "typescript/package.json"])
+        os.symlink(ROOT + "/build/typescript/node_modules", self.folder + "/node_modules")
+        self.start("node", "main.ts")
         self.story(self.table)
 
     def test_c(self) -> None:

@@ -93,13 +93,16 @@ class Project(unittest.TestCase):
         self.assertEqual(os.waitpid(pid, 0)[1], 0)
 
     def test_typescript(self):
-        self.do("npm", "init", "-y")
+        self.do("npm", "init", "-y", "--init-type=module")
         self.do("npm", "install", *glob.glob(ROOT + "/build/sdk/*.tgz"))
         self.do(TROUPE, "init", "typescript")
-        self.do("npm", "install", "--save-dev", "vitest", "jest", "ts-jest", "@jest/globals")
-        self.do("npm", "run", "check")
-        self.assertRegex(self.do("npm", "test"), r"pass 2\n")
-        test = (self.home / "counter.test.ts").read_text().replace("./counter.js", "./counter")
+        said = self.do("npm", "install") + self.do("npm", "run", "check") + self.do("npm", "test")
+        self.assertRegex(said, r"pass 2\n")
+        self.assertNotRegex(said, r"(?i)warn|deprecated|experimental")
+        # ts-jest does not accept TypeScript 7, and Jest runs CommonJS.
+        self.do("npm", "install", "--save-dev", "vitest", "jest", "ts-jest", "@jest/globals", "typescript@6")
+        (self.home / "tsconfig.json").write_text('{"compilerOptions": {"types": ["node"], "target": "es2025"}}')
+        test = (self.home / "counter.test.ts").read_text().replace("./counter.ts", "./counter")
         (self.home / "vitest.spec.ts").write_text(test.replace("node:test", "vitest"))
         (self.home / "jest.spec.ts").write_text(test.replace("node:test", "@jest/globals"))
         self.assertIn("2 passed", self.do("npx", "--no", "--", "vitest", "run", "--testTimeout=60000", "vitest.spec"))

@@ -36,14 +36,14 @@ class Express(unittest.TestCase):
 
     def test_its_own_tests(self) -> None:
         daemon = {} if "TARBALL" in os.environ else {"TROUPED": os.path.abspath(trouped())}
-        self.assertIn("pass 2", do(self.project, "node", "--test", "dist/app.test.js", **daemon))
+        self.assertIn("pass 2", do(self.project, "npm", "test", **daemon))
 
     def test_the_page_follows_an_auction_across_a_restart_of_the_node(self) -> None:
         node = self.enterContext(Node(args=["--examples", "no", "--shards", "4"]))
         with socket.create_server(("127.0.0.1", 0)) as probe:
             port = probe.getsockname()[1]
         settings = {"PORT": str(port), "TROUPE_URL": node.url, "NODE_HTTP": "http://%s:%d" % node.http}
-        server = self.enterContext(subprocess.Popen(["node", "dist/main.js"], cwd=self.project, text=True,
+        server = self.enterContext(subprocess.Popen(["node", "main.ts"], cwd=self.project, text=True,
                                                     env={**os.environ, **settings}, stderr=subprocess.PIPE))
         self.addCleanup(server.kill)
         assert server.stderr
@@ -70,7 +70,7 @@ class Express(unittest.TestCase):
 
         # The same client straight to a node on another origin, whose CORS rules Chromium enforces.
         other = self.enterContext(Node(args=["--shards", "4", "--allowed-origins", f"http://127.0.0.1:{port}"]))
-        shutil.copytree(self.project / "node_modules/troupe/dist", self.project / "dist/public/troupe")
+        shutil.copytree(self.project / "node_modules/troupe/dist", self.project / "public/troupe")
         browser.run("""
             import("/troupe/browser.js").then(async ({ Client }) => {
               const client = new Client(arguments[0]);

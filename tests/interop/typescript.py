@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """The TypeScript package as users get it, in empty folders outside of the checkout. Needs the npm registry.
 
-docs/quickstart.md and docs/tutorial.md are typed as printed, with the node on free ports. It needs Node.js 26.
+docs/quickstart.md and docs/tutorial.md are typed as printed, with the node on free ports.
 """
 import contextlib
 import os
@@ -56,9 +56,10 @@ class Installed(unittest.TestCase):
             if name:
                 (self.home / name).write_text(content)
         shutil.copy(f"{ROOT}/docs/code/typescript/trial.ts", self.home)
-        do(self.home, "npx", "tsc", "--strict", "--module", "nodenext", "--types", "node", "seats.test.ts", "trial.ts")
-        do(self.home, "node", "trial.js", TROUPED=os.path.abspath(trouped()))
-        run_file(f"{self.home}/seats.test.js")
+        do(self.home, "npx", "tsc", "--noEmit", "--allowImportingTsExtensions", "--module", "nodenext",
+           "--types", "node", "seats.test.ts", "trial.ts")
+        do(self.home, "node", "trial.ts", TROUPED=os.path.abspath(trouped()))
+        run_file(f"{self.home}/seats.test.ts")
         # As CommonJS under tsx, the functions of `unique` lead to the package's own variables.
         (self.home / "package.json").write_text('{"type": "commonjs"}')
         (self.home / "names.ts").write_text("""import { unique } from "troupe";
@@ -77,7 +78,7 @@ class Installed(unittest.TestCase):
 
 
 class WithRealTools(unittest.TestCase):
-    """The newest tsc compiles all, with the real declarations of Node.js, the drivers and Restate."""
+    """The package with the libraries that `make typescript` does not install: other drivers, tracing and Restate."""
     project: Path
 
     @classmethod
@@ -92,10 +93,7 @@ class WithRealTools(unittest.TestCase):
         shutil.copytree(f"{ROOT}/tests/interop/typescript", project, dirs_exist_ok=True)
         do(Path(ROOT, "sdk/typescript"), "npm", "pack", "--pack-destination", str(project))
         do(project, *INSTALL, "--ignore-scripts", *map(str, project.glob("*.tgz")))
-        do(project, "node_modules/typescript-newest/bin/tsc")
-
-    def test_lint(self) -> None:
-        do(self.project, "npx", "eslint", "src/*.ts", "examples/*.ts", "shop/{order,shop,main}.ts")
+        do(project, "node_modules/.bin/tsc")
 
     def test_format(self) -> None:
         do(self.project, "npx", "prettier", "--print-width", "120", "--check", "*/*.ts")
@@ -103,11 +101,8 @@ class WithRealTools(unittest.TestCase):
     def test_opentelemetry(self) -> None:
         run_with_node(f"{self.project}/test/tracing.test.js")
 
-    def test_better_sqlite3(self) -> None:
-        run_with_node(f"{self.project}/test/projection.test.js")
-
     def test_node_sqlite(self) -> None:
-        run_with_node(f"{self.project}/test/projection.test.js", DRIVER="node:sqlite")
+        run_with_node(f"{self.project}/test/projection.test.js")
 
     def test_pg(self) -> None:
         with Postgres(durable=False) as server:

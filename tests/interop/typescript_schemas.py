@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
 """The TypeScript package with zod, valibot and ArkType, and from CommonJS. Needs the npm registry.
 
+It compiles with TypeScript 6, because ts-jest does not accept 7.
+
     typescript_schemas.py                               everything
     ROWS='field-*' typescript_schemas.py -k conformance some rows of tests/conformance with zod
 """
@@ -39,10 +41,8 @@ class Schemas(unittest.TestCase):
     def test_require_beside_import(self) -> None:
         do(self.project, "npx", "tsc", "--ignoreConfig", "--strict", "--skipLibCheck", "--types", "node",
            "--module", "node16", "commonjs/main.cts")
-        # With the flag, `require` behaves as in Node.js 18: it loads the CommonJS copy.
-        flag = "--no-experimental-require-module"
-        known = do(self.project, "node", "-p", f"process.allowedNodeEnvironmentFlags.has('{flag}')") == "true"
-        for flags in ([], [flag]) if known else ([],):
+        # With the flag, `require` loads the CommonJS copy, as it does in Jest.
+        for flags in ([], ["--no-require-module"]):
             self.assertEqual(do(self.project, "node", *flags, "commonjs/main.cjs"), "true true")
 
     def test_conformance(self) -> None:

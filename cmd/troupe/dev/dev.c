@@ -219,12 +219,10 @@ static enum tr_exit dev_choose_command(struct dev *dev)
 									   : "python3";
 	} else if (tr_sources_has_extension(dev->file, ".ts .mts .cts .tsx .js .mjs .cjs ")) {
 		*word++ = "node";
+		/* A project with tsx may use more than Node.js can strip, such as enums. */
 		if (dev_has_node_package("tsx")) {
 			*word++ = "--import";
 			*word++ = "tsx";
-		} else if (!tr_sources_has_extension(dev->file, ".js .mjs .cjs ")) {
-			printf("troupe dev: Node.js before 22.18 cannot run TypeScript without: "
-			       "npm install --save-dev tsx\n");
 		}
 	} else if (tr_sources_has_extension(dev->file, TR_SOURCES_JVM)) {
 		if (access("pom.xml", F_OK) != 0 && access("build.gradle", F_OK) != 0 &&

@@ -88,21 +88,16 @@ static void init_complete(json_t *object, const char *section, json_t *members)
  * Never adds a dependency on troupe, because npm would try to fetch that from its registry. */
 static enum tr_exit init_package(json_t *package)
 {
-	if (json_object_size(package) == (json_object_get(package, "dependencies") != NULL)) {
-		(void)json_object_set_new(package, "type", json_string("module"));
-	}
 	json_t *scripts = json_object_get(package, "scripts");
 	const char *test = json_string_value(json_object_get(scripts, "test"));
 	if (test != NULL && strstr(test, "no test specified") != NULL) {
 		(void)json_object_del(scripts, "test"); /* the placeholder that `npm init` writes */
 	}
-	init_complete(package, "scripts",
-		json_pack("{ss ss}", "test", "node --import tsx --test counter.test.ts", "check",
-			"tsc"));
-	/* ts-jest and typescript-eslint do not accept TypeScript 7. */
+	init_complete(
+		package, "scripts", json_pack("{ss ss}", "test", "node --test", "check", "tsc"));
+	init_complete(package, "engines", json_pack("{ss}", "node", ">=26"));
 	init_complete(package, "devDependencies",
-		json_pack("{ss ss ss}", "@types/node", "^26.6.0", "tsx", "^4.23.0", "typescript",
-			"^6.0.3"));
+		json_pack("{ss ss}", "@types/node", "^26.6.0", "typescript", "^7.1.2"));
 	FILE *file = fopen("package.json", "we");
 	const bool written = file != NULL && json_dumpf(package, file, JSON_INDENT(2)) == 0 &&
 			     fputc('\n', file) != EOF;
@@ -131,6 +126,22 @@ static enum tr_exit init_write_all(const struct template_file *files)
 	return code;
 }
 
+/* Node.js runs the template's files only as ES modules. A package.json with nothing but what
+ * `npm install` writes gets that type. Any other may have CommonJS code, which would break. */
+static enum tr_exit init_require_modules(json_t *package)
+{
+	if (json_object_size(package) == (json_object_get(package, "dependencies") != NULL)) {
+		(void)json_object_set_new(package, "type", json_string("module"));
+	}
+	const char *type = json_string_value(json_object_get(package, "type"));
+	if (type == NULL || strcmp(type, "module") != 0) {
+		return TR_FAIL(TR_USAGE,
+			"the template needs \"type\": \"module\" in package.json, so nothing was "
+			"written; first run: npm pkg set type=module");
+	}
+	return TR_DONE;
+}
+
 static enum tr_exit init_typescript(void)
 {
 	json_error_t error = {.text = "expected an object"};
@@ -142,6 +153,7 @@ static enum tr_exit init_typescript(void)
 			"package.json is not a JSON object, so nothing was written: line %d: %s",
 			error.line, error.text);
 	}
+	code = code == TR_DONE ? init_require_modules(package) : code;
 	code = code == TR_DONE ? init_write_all(typescript_files) : code;
 	code = code == TR_DONE ? init_package(package) : code;
 	if (code == TR_DONE) {

@@ -5,9 +5,9 @@ import { test } from "node:test";
 import Database from "better-sqlite3";
 import { sqlite } from "troupe";
 import { given, startNode } from "troupe/testing";
-import { createApp } from "./app.js";
-import { TooLow, auction } from "./auction.js";
-import { leading } from "./leaders.js";
+import { createApp } from "./app.ts";
+import { TooLow, auction } from "./auction.ts";
+import { leading } from "./leaders.ts";
 
 const lamp = { title: "A brass lamp", minutes: 60 };
 

@@ -4,8 +4,8 @@ import type { Database } from "better-sqlite3";
 import { drizzle } from "drizzle-orm/better-sqlite3";
 import express, { type ErrorRequestHandler, type Request } from "express";
 import { BadRequest, type Client, EntityNotFound, Refused } from "troupe";
-import { auction } from "./auction.js";
-import { leaders } from "./leaders.js";
+import { auction } from "./auction.ts";
+import { leaders } from "./leaders.ts";
 
 /** Stands in for your own authentication. */
 const optionsOf = (request: Request) => ({

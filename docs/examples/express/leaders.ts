@@ -3,7 +3,7 @@ import { eq } from "drizzle-orm";
 import { drizzle } from "drizzle-orm/better-sqlite3";
 import { getTableConfig, integer, sqliteTable, text } from "drizzle-orm/sqlite-core";
 import { projection } from "troupe";
-import { auction } from "./auction.js";
+import { auction } from "./auction.ts";
 
 export const leaders = sqliteTable("leaders", {
   id: text().primaryKey(),

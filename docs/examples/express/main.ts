@@ -1,9 +1,9 @@
 // Runs the web server and the worker in one process.
 import Database from "better-sqlite3";
 import { Client, sqlite, work } from "troupe";
-import { createApp } from "./app.js";
-import { auction } from "./auction.js";
-import { leading } from "./leaders.js";
+import { createApp } from "./app.ts";
+import { auction } from "./auction.ts";
+import { leading } from "./leaders.ts";
 
 const { PORT = "3000", NODE_HTTP = "http://127.0.0.1:7480" } = process.env;
 

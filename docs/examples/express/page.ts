@@ -1,6 +1,6 @@
 // Follows the auction named after the # in the page's address. After a lost connection it resumes by itself.
 import { Client } from "troupe/browser";
-import { auction } from "./auction.js";
+import { auction } from "./auction.ts";
 
 function addLine(text: string): void {
   document.querySelector("ol")!.append(Object.assign(document.createElement("li"), { textContent: text }));

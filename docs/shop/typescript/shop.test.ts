@@ -3,8 +3,8 @@ import { test } from "node:test";
 import Database from "better-sqlite3";
 import { part, sqlite } from "troupe";
 import { given, project, reacts, sends, sendsTogether } from "troupe/testing";
-import { order } from "./order.js";
-import { fulfilment, orders, stock } from "./shop.js";
+import { order } from "./order.ts";
+import { fulfilment, orders, stock } from "./shop.ts";
 
 const lines = ["tea", "cup"].map((sku) => ({ sku, quantity: 2, price: 300 }));
 const placed = given(order).with({ id: "o1" }).when("Place", { customer: "ann", lines });

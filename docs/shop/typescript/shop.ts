@@ -1,5 +1,5 @@
 import { aggregate, part, processManager, projection, refuse, Refused, t } from "troupe";
-import { order } from "./order.js";
+import { order } from "./order.ts";
 
 export const stock = aggregate("stock", {
   state: { available: t.int.default(0) },

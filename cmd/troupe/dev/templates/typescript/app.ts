@@ -1,4 +1,4 @@
 import { work } from "troupe";
-import { counter } from "./counter.js";
+import { counter } from "./counter.ts";
 
-void work([counter]);
+await work([counter]);
