@@ -15,24 +15,24 @@ concurrency:
 jobs:
   test:
     runs-on: ubuntu-latest
-    timeout-minutes: 60
+    timeout-minutes: 45
     container:
       image: debian:12
       # The tests create network namespaces and mount file systems. --init reaps the servers that they kill.
       options: --privileged --init
     steps:
-      - name: Install git and make
-        run: apt-get update -q && apt-get install -y -q --no-install-recommends ca-certificates git make
-      - uses: actions/checkout@v4
+      - name: Install git, make, and a library that Node.js needs
+        run: apt-get update -q && apt-get install -y -q --no-install-recommends ca-certificates git make libatomic1
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0
+      - uses: ./.github/actions/toolchain
       - name: Run both tiers of tests
-        run: |
-          git config --global --add safe.directory "$GITHUB_WORKSPACE"
-          .ci/run
+        timeout-minutes: 30
+        run: .ci/run
       - name: Keep the logs of a failed run
         if: failure()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v7
         with:
           name: test-logs
           path: build/test-logs

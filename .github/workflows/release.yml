@@ -9,24 +9,24 @@ permissions:
 jobs:
   build:
     runs-on: ubuntu-24.04
-    timeout-minutes: 180
+    timeout-minutes: 90
     container:
       image: debian:12
       # The tests mount file systems and create namespaces.
       options: --privileged --init
     steps:
-      - run: apt-get update && apt-get install -y ca-certificates git make npm
-      - uses: actions/checkout@v4
+      - run: apt-get update && apt-get install -y ca-certificates git make libatomic1
+      - uses: actions/checkout@v7
         with:
-          fetch-depth: 0 # tests/compat builds the earlier releases
+          fetch-depth: 0 # the lint stage compares with the last release
           persist-credentials: false
-      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - name: The tag is the version
         run: 'grep -qxF "appVersion: ${GITHUB_REF_NAME#v}" packaging/helm/Chart.yaml'
-      - uses: azure/setup-helm@v4
+      - uses: ./.github/actions/toolchain
       - run: .ci/run
+        timeout-minutes: 30
       - run: make test-dist
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: dist
           path: build/dist/
@@ -41,7 +41,7 @@ jobs:
       contents: write
       id-token: write
     steps:
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v8
         with:
           name: dist
       - run: sha256sum --check SHA256SUMS
