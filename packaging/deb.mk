@@ -15,7 +15,7 @@ deb: export PACKED_MAINTAINER = $(DEB_MAINTAINER)
 deb: export PACKED_VERSION = $(DEB_VERSION)
 deb: export PACKED_DATE = $(DEB_DATE)
 deb:
-	$(Q)sh packaging/deps.sh deb
+	$(Q)$(DEPS) deb
 	$(Q)$(MAKE) --no-print-directory -C "$(DEB_TREE)" V=release all libraries
 	$(Q)rm -f "$(DEB_DIR)"/troupe*_*.deb "$(DEB_DIR)"/troupe_*.changes "$(DEB_DIR)"/troupe_*.buildinfo
 	$(Q)rm -rf "$(DEB_DIR)/troupe-packing" && mkdir -p "$(DEB_DIR)/troupe-packing"
@@ -31,6 +31,7 @@ deb:
 
 # As root, with Debian's mirror at hand. PACKAGES_ARGS=Debian or Containers runs one half.
 test-packages: interop-tools
-	$(Q)sh packaging/deps.sh packages
+	$(Q)$(DEPS) packages
+	$(Q)sh packaging/runtimes.sh full
 	$(Q)$(MAKE) --no-print-directory deb
 	$(Q)$(WITH_TOOLS) $(PYTHON) tests/packages/check.py $(PACKAGES_ARGS)

@@ -7,13 +7,13 @@ MACHINE_arm64 := aarch64
 ifneq ($(filter-out amd64 arm64,$(ARCHS)),)
 $(error ARCHS=$(ARCHS): the architectures are amd64 and arm64)
 endif
-DIST_CROSS = $(foreach arch,$(filter-out $(shell dpkg --print-architecture),$(ARCHS)),\
-	gcc-$(subst _,-,$(MACHINE_$(arch)))-linux-gnu libc6-dev-$(arch)-cross)
 
 .PHONY: dist test-dist
 dist:
-	$(Q)sh packaging/deps.sh dist default-jdk-headless maven $(DIST_CROSS)
-	$(Q)$(MAKE) --no-print-directory sdk java $(ARCHS:%=dist-programs-%)
+	$(Q)sh packaging/deps.sh dist
+	$(Q)sh packaging/runtimes.sh full
+	$(Q)$(MAKE) --no-print-directory $(ARCHS:%=build/sysroot/%/complete)
+	$(Q)$(MAKE) --no-print-directory sdk-python sdk-typescript $(JAVA_OUT)/lib.ok $(ARCHS:%=dist-programs-%)
 	$(Q)$(PYTHON) packaging/dist/package.py $(VERSION) $(ARCHS)
 
 # Remove build/sysroot to get Debian's latest fixes.
@@ -21,15 +21,19 @@ dist:
 build/sysroot/%/complete: packaging/dist/sysroot.sh packaging/dist/libraries.sh packaging/dist/packages.txt
 	$(Q)sh $< $* $(MACHINE_$*)-linux-gnu $(@D)
 
-# The search path is DT_RPATH, which the libraries inherit from the program and which LD_LIBRARY_PATH
-# does not override. Nothing is passed in the environment, so child processes are not affected.
+# This machine's architecture gets the compiler of `make`, whose code the tests and benchmarks have run. Clang compiles
+# for the other. Both take glibc's headers from the sysroot, so the programs import nothing that is newer than those.
 dist-programs-%: SYSROOT = build/sysroot/$*/root
 dist-programs-%: TRIPLET = $(MACHINE_$*)-linux-gnu
+dist-programs-%: IS_NATIVE = $(filter $(MACHINE_$*),$(shell uname -m))
 dist-programs-%: build/sysroot/%/complete FORCE
 	$(Q)$(MAKE) --no-print-directory V=release B=build/dist-$* PORTABLE=1 DEBUGGER=-fno-omit-frame-pointer \
-	  CC='$(TRIPLET)-gcc --sysroot=$(SYSROOT)' AR=$(TRIPLET)-ar PKG_CONFIG=false \
-	  CPPFLAGS='-isystem $(SYSROOT)/usr/include/postgresql' LDFLAGS=-L$(SYSROOT)/usr/lib/$(TRIPLET) trouped troupe
+	  CC='$(if $(IS_NATIVE),$(CC),$(CLANG) --target=$(TRIPLET)) --sysroot=$(SYSROOT)' PKG_CONFIG=false \
+	  CPPFLAGS='-isystem $(SYSROOT)/usr/include/postgresql' \
+	  LDFLAGS='-s -L$(SYSROOT)/usr/lib/$(TRIPLET) $(if $(IS_NATIVE),,-fuse-ld=lld-22)' trouped troupe
 
+# The search path is DT_RPATH, which the libraries inherit from the program and which LD_LIBRARY_PATH
+# does not override. Nothing is passed in the environment, so child processes are not affected.
 ifdef PORTABLE
 $(B)/cmd/trouped/trouped $(B)/cmd/troupe/troupe: $(B)/packaging/dist/old_glibc.o
 ALL_LDFLAGS += -Wl,--disable-new-dtags,-rpath,'$$ORIGIN/../lib' \
@@ -39,6 +43,6 @@ endif
 
 # DIST_ARGS=Python or Archive.test_... runs a part.
 test-dist: interop-tools
-	$(Q)sh packaging/deps.sh packages
+	$(Q)$(DEPS) packages
 	$(Q)$(MAKE) --no-print-directory dist
 	$(Q)$(WITH_TOOLS) $(PYTHON) tests/packages/downloads.py $(DIST_ARGS)

@@ -9,7 +9,7 @@ deps-test:
 	$(Q)sh packaging/runtimes.sh test
 # These targets run programs in Python, and the second line's also its libraries or other languages.
 t versions demo spin mutants profile install-java: | deps-test
-docs release-check bench chaos conformance dist sdk lint-python: | deps
+docs release-check bench chaos conformance sdk lint-python: | deps
 deps-build:
 	$(Q)$(DEPS) build
 deps-check:

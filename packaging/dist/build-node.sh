@@ -19,7 +19,7 @@ build() {
 		echo "make is missing"
 		sh packaging/deps.sh check
 	else
-		make -s deps-check && make -s -j"$(nproc)" V=release trouped troupe && return
+		make -s deps-check && make -s V=release trouped troupe && return
 	fi
 	return 1
 }

@@ -61,6 +61,10 @@ def needed_libraries(path: Path) -> list[str]:
     dynamic = output("readelf", "--dynamic", path)
     if "(RUNPATH)" in dynamic:
         raise SystemExit(f"make dist: {path} has a RUNPATH, so it would not find the bundled libraries")
+    for rpath in re.findall(r"\(RPATH\).*\[(.*)\]", dynamic):
+        if rpath != "$ORIGIN/../lib":  # A compiler may add its own directory, as conda-forge's GCC does.
+            raise SystemExit(f"make dist: {path} would search {rpath} on users' machines; "
+                             "use a compiler that adds no directory, as with CC=clang-22")
     return re.findall(r"\(NEEDED\).*\[(.*)\]", dynamic)
 
 
@@ -108,7 +112,7 @@ class Bundle:
         (directory / "lib").mkdir()
         files = [directory / "bin" / name for name in ("troupe", "trouped")]
         for path in files:
-            output(sysroot.triplet + "-strip", "-o", path, f"build/dist-{sysroot.arch}/cmd/{path.name}/{path.name}")
+            shutil.copy(f"build/dist-{sysroot.arch}/cmd/{path.name}/{path.name}", path)
         for path in files:  # The list grows as libraries are found.
             for soname in needed_libraries(path) + LOADED_LATER.get(path.name, []):
                 source, package = sysroot.library(soname)

@@ -4,9 +4,9 @@
 set -eu
 triplet=$2 root=$3
 unset MAKEFLAGS MAKELEVEL
-export DESTDIR="$4" CC="$triplet-gcc --sysroot=$root"
+export DESTDIR="$4" CC="clang-22 --target=$triplet --sysroot=$root"
 export CFLAGS="-O2 -D_FORTIFY_SOURCE=2 -fstack-protector-strong -fstack-clash-protection"
-export LDFLAGS="-s -Wl,-z,relro,-z,now,--as-needed,--allow-shlib-undefined"
+export LDFLAGS="-fuse-ld=lld-22 -s -Wl,-z,relro,-z,now,--as-needed,--allow-shlib-undefined"
 export PKG_CONFIG_SYSROOT_DIR="$root" PKG_CONFIG_LIBDIR="$root/usr/lib/$triplet/pkgconfig"
 
 with_cmake() {

@@ -10,7 +10,7 @@
 set -eu
 arch=$1 triplet=$2 here=$(cd "$(dirname "$0")" && pwd)
 if ! grep -qx VERSION_CODENAME=bookworm /etc/os-release; then
-	echo "make dist: needs Debian 12, whose compiler decides which systems the downloads run on" >&2
+	echo "make dist: needs Debian 12, whose apt and keys fetch the libraries of the downloads" >&2
 	exit 1
 fi
 rm -rf "$3"
