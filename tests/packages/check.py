@@ -2,14 +2,12 @@
 """make test-packages: check.py [Lintian|Debian|Containers|Schemas[.CASE]]...
 
 Needs root, for debootstrap and namespaces, and Debian's mirror. Trees are kept in build/packages.
-PACKAGES_BUILT=1 makes the image of the package in build/deb, and leaves out the stage that compiles.
 """
 import os
 import signal
 import sys
 import unittest
 
-from chart import Chart  # noqa: F401
 from containers import Containers, Schemas  # noqa: F401
 from installed import Debian, Lintian  # noqa: F401
 from tree import forget_unused

@@ -9,30 +9,21 @@ import tempfile
 import unittest
 from collections.abc import Sequence
 
-import yaml  # type: ignore[import]
+import yaml
 
 from image import FILE, Image, build
-from tree import KEPT, PATIENCE, ROOT, Box, children, run, until
+from tree import KEPT, PATIENCE, Box, children, run, until
 
 COMPOSE = os.path.join(os.path.dirname(FILE), "compose.yaml")
 # It needs a majority, and no application.
 WRITE = "troupe token add %s --role admin --timeout 60"
 
 
-@functools.cache
-def image() -> Image:
-    if not os.environ.get("PACKAGES_BUILT"):
-        return build({})
-    with tempfile.TemporaryDirectory() as folder:
-        os.symlink(ROOT, folder + "/source")
-        return build({"build": folder})
-
-
 class Played(unittest.TestCase):
     """A bridge in a namespace of its own. Each start of a container has a new address there."""
 
     def make_image(self) -> Image:
-        return image()
+        return build()
 
     def setUp(self) -> None:
         self.image = self.make_image()

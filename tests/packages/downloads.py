@@ -1,9 +1,11 @@
 #!/usr/bin/env python3
-"""make test-dist: downloads.py [Archive|OciImage|Python|Node|Java[.CASE]]...
+"""make test-dist: downloads.py [Contents|Archive|OciImage|Python|Node|Java[.CASE]]...
 
-Tests what `make dist` has left in build/dist. Needs root, Debian's mirror, PyPI, Maven Central and the npm registry.
+Tests what `make dist` has left in build/dist. Needs root, micromamba and the registries.
 """
 import functools
+import io
+import itertools
 import json
 import os
 import platform
@@ -11,7 +13,10 @@ import re
 import shutil
 import signal
 import sys
+import tarfile
 import unittest
+import zipfile
+from pathlib import Path
 
 import chart
 import containers
@@ -19,7 +24,7 @@ from archive import ARCHS, Archive, download  # noqa: F401
 from check import interrupted
 from image import Image
 from quickstart import Java, Node, Python  # noqa: F401
-from tree import KEPT, Tree, run
+from tree import KEPT, ROOT, Tree, run
 
 
 @functools.cache
@@ -43,7 +48,8 @@ def unpacked_image() -> Image:
 
 
 class OciImage(containers.Containers, chart.Chart):
-    """The image must do all that the one from the container file does."""
+    """The image must do all that the one from the container file does. The chart runs only here, because BusyBox offers
+    its scripts less than Debian does."""
 
     def make_image(self) -> Image:
         return unpacked_image()
@@ -63,6 +69,30 @@ class OciImage(containers.Containers, chart.Chart):
             for transport in ("oci-archive:", "docker-archive:"):
                 found = json.loads(run("skopeo", "inspect", transport + download("*-%s.oci.tar" % machine)))
                 self.assertEqual(found["Architecture"], arch)
+
+
+def files_in(content: bytes) -> list[str]:
+    """Returns the names in an archive, and in the archives that it contains: jars, layers of an image and the like."""
+    if content.startswith(b"PK\3\4"):
+        with zipfile.ZipFile(io.BytesIO(content)) as zipped:
+            files = {name: zipped.read(name) for name in zipped.namelist()}
+    else:
+        with tarfile.open(fileobj=io.BytesIO(content)) as tar:
+            files = {entry.name: file.read() for entry in tar if entry.isfile() and (file := tar.extractfile(entry))}
+    inner = [data for name, data in files.items()
+             if name.endswith((".jar", ".zip")) or name.startswith("blobs/") and not data.startswith(b"{")]
+    return [*files, *(name for data in inner for name in files_in(data))]
+
+
+class Contents(unittest.TestCase):
+    def test_every_download_has_the_proto_files_beside_its_programs(self) -> None:
+        protos = [*Path(ROOT, "proto").glob("*.proto"), *map(Path, ("access.proto", "record.proto", "queue.proto"))]
+        for machine, suffix in itertools.product(ARCHS, ("whl", "npm.tgz", "tar.gz", "maven.tgz", "oci.tar")):
+            with self.subTest(machine=machine, suffix=suffix):
+                names = set(files_in(Path(download(f"*{machine}.{suffix}")).read_bytes()))
+                top, = [name.removesuffix("lib/libssl.so.3") for name in names if name.endswith("lib/libssl.so.3")]
+                wanted = {top + "bin/trouped", *(f"{top}share/troupe/{path.name}" for path in protos)}
+                self.assertEqual(wanted - names, set())
 
 
 if __name__ == "__main__":

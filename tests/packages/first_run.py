@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """Runs `make run` and then `make test` in a clone on a bare Debian 12 tree, and prints their times.
 
-The tree has only make and git. It needs root and a Debian mirror, and uses this machine's port 7470.
+The tree has only make, git and this machine's micromamba, so it gets clang-22 from Debian and Python from
+conda-forge. The test needs root, and uses this machine's port 7470.
 """
 import os
 import re
@@ -9,17 +10,17 @@ import socket
 import tempfile
 import time
 
-from tree import KEPT, ROOT, Box, Tree, proxies, run, until
+from tree import KEPT, ONLINE, ROOT, TRUST, Box, Tree, micromamba, proxies, run, until
 
 CLONE = "/root/troupe"
 
 
 def make(tree: Tree, folder: str, target: str) -> Box:
     """Boxes with the same folder share their files."""
-    binds = [f"{folder}/clone:{CLONE}:rw", *(f"/etc/{name}:/etc/{name}:ro" for name in ("hosts", "resolv.conf"))]
+    binds = [f"{folder}/clone:{CLONE}:rw", f"{micromamba()}:/usr/local/bin/micromamba:ro", *ONLINE]
     # make does not reap orphans, as process 1 must. A shell does while it waits.
     return Box(tree, folder, ["sh", "-c", f"make {target}; exit $?"], network=None, binds=binds, workdir=CLONE,
-               env={**proxies(), "HOME": "/root"}, host=socket.gethostname())
+               env={**proxies(), **TRUST, "HOME": "/root"}, host=socket.gethostname())
 
 
 def is_ready(box: Box) -> bool:

@@ -2,6 +2,7 @@
 
 It knows the instructions that the file has, and refuses others.
 """
+import functools
 import glob
 import hashlib
 import json
@@ -10,7 +11,7 @@ import re
 import shutil
 from dataclasses import dataclass, field
 
-from tree import ROOT, Tree, run
+from tree import ROOT, UNOPTIMIZED, Tree, run
 
 FILE = os.path.join(ROOT, "packaging", "container", "Containerfile")
 
@@ -61,19 +62,17 @@ def sources(words: list[str], stages: dict[str, str]) -> dict[str, str]:
     return {os.path.basename(path): path for path in paths}
 
 
-def build(given: dict[str, str]) -> Image:
-    """given: folders that stand for stages, as with --build-context."""
+@functools.cache
+def build() -> Image:
     with open(FILE) as file:
         text = re.sub(r"(?m)^#.*\n", "", file.read()).replace("\\\n", "")
-    stages = dict(given)
+    stages: dict[str, str] = {}
     for stage in text.split("FROM ")[1:]:
         head, *lines = stage.strip().splitlines()
         base, _, name = head.partition(" AS ")
         assert base == "debian:12-slim", base
-        if name in given:
-            continue
-        image = Image(Tree.bare().after("echo force-unsafe-io > /etc/dpkg/dpkg.cfg.d/unsafe"))
-        exports = ""
+        image = Image(Tree.bare())
+        exports = f"export CFLAGS='{UNOPTIMIZED}'; "
         for instruction, rest in (line.split(" ", 1) for line in lines):
             if instruction == "RUN":
                 assert not image.user and not image.env

@@ -8,13 +8,14 @@ import shutil
 import tempfile
 import unittest
 
-from tree import KEPT, ROOT, Box, Tree, run, until
+from tree import KEPT, ROOT, UNOPTIMIZED, Box, Tree, run, until
 
 RELEASE = "317b280e"
 SETTINGS = "/etc/troupe/trouped.conf"
 NEW = os.path.join(ROOT, "build", "deb")
 BEFORE = os.path.join(KEPT, RELEASE)
-UNSYNCED = "echo force-unsafe-io > /etc/dpkg/dpkg.cfg.d/unsafe && "
+MAKE = ["env", "-u", "MAKEFLAGS", "make"]
+MAKE_BEFORE = [*MAKE, "WERROR=", "CFLAGS=" + UNOPTIMIZED]
 
 
 @functools.cache
@@ -23,8 +24,8 @@ def release() -> None:
     if not os.path.exists(BEFORE + "/source/Makefile"):
         os.makedirs(BEFORE + "/source", exist_ok=True)
         run("sh", "-c", 'git archive %s | tar -x -C "$0"' % RELEASE, BEFORE + "/source")
-    run("env", "-u", "MAKEFLAGS", "make", "-j2", "deb", "DEB_TREE=" + BEFORE + "/source", "DEB_DIR=" + BEFORE + "/deb",
-        "DEB_VERSION=0.4.0+" + RELEASE, "WERROR=")
+    run(*MAKE_BEFORE, f"-j{os.process_cpu_count()}", "deb", "DEB_TREE=" + BEFORE + "/source",
+        "DEB_DIR=" + BEFORE + "/deb", "DEB_VERSION=0.4.0+" + RELEASE)
 
 
 @functools.cache
@@ -32,8 +33,8 @@ def machine() -> Tree:
     """With systemd, a compiler, and what the packages say that they need."""
     needs = ", ".join(run("dpkg-deb", "--field", path, "Depends").strip() for path in sorted(glob.glob(NEW + "/*.deb")))
     others = ", ".join(one for one in needs.split(", ") if not one.startswith("troupe"))
-    return Tree.bare().after(UNSYNCED + "apt-get update && apt-get install -y --no-install-recommends systemd dbus gcc "
-                             "make iproute2 openssl").after("apt-get satisfy -y --no-install-recommends '%s'" % others)
+    return Tree.bare().after("apt-get update && apt-get satisfy -y --no-install-recommends "
+                             f"'systemd, dbus, gcc, make, iproute2, openssl, {others}'")
 
 
 def own_group() -> str:
@@ -140,8 +141,8 @@ class Debian(unittest.TestCase):
 
     def test_the_data_of_make_install_is_found(self) -> None:
         """By today's `make install`, and then by the package."""
-        for name, source in (("before", BEFORE + "/source"), ("now", ROOT)):
-            run("env", "-u", "MAKEFLAGS", "make", "install", "WERROR=", "DESTDIR=%s/%s" % (BEFORE, name), cwd=source)
+        run(*MAKE_BEFORE, "install", f"DESTDIR={BEFORE}/before", cwd=BEFORE + "/source")
+        run(*MAKE, "install", f"DESTDIR={BEFORE}/now")
         self.sh("cp -r /srv/before/before/usr/local /usr; systemctl daemon-reload; "
                 "echo 'TROUPED_OPTIONS=\"--name old\"' > /etc/default/trouped")
         self.start()

@@ -1,6 +1,7 @@
-"""The first steps of the manual with the downloads, in bare trees with only Python, Node.js or a JDK."""
+"""The first steps of the manual with the downloads, in bare trees with only Python, Node.js or a JDK and Maven."""
 import os
 import re
+import shlex
 import shutil
 import signal
 import subprocess
@@ -8,18 +9,30 @@ import sys
 import tempfile
 import time
 import unittest
+from pathlib import Path
 
-from tree import KEPT, PATIENCE, ROOT, Box, Tree, proxies, run, until
+from tree import KEPT, ONLINE, PATH, PATIENCE, ROOT, TRUST, UNOPTIMIZED, Box, Tree, micromamba, proxies, run, until
 
 sys.path.append(os.path.join(ROOT, "packaging/site"))
 import tabs  # noqa: E402
 
 APT = "apt-get update && apt-get install -y --no-install-recommends "
-CA_FILE = "/etc/ssl/certs/ca-certificates.crt"
-ONLINE = ["%s:%s:ro" % (path, path) for path in ("/etc/hosts", "/etc/resolv.conf", CA_FILE)]
-# The quickstart assumes that the clone is ~/troupe.
-CLONE = ["%s/%s:/root/troupe/%s:ro" % (ROOT, path, path) for path in ("build/dist", ".git")]
-ENV = {"HOME": "/root", "PIP_CERT": CA_FILE, "NODE_EXTRA_CA_CERTS": CA_FILE}
+# The manual assumes that the clone is ~/troupe.
+DOWNLOADS = ROOT + "/build/dist:/root/troupe/build/dist:ro"
+# The JVM says "will be blocked" of native access, and Maven "will be removed" or "no longer support".
+DEPRECATION = re.compile(r"^.*(deprecat|will be (blocked|removed)|no longer support).*", re.I | re.M)
+# Without these, a worker keeps quiet about deprecated features that a library uses.
+ALL_WARNINGS = "PYTHONWARNINGS=default::DeprecationWarning NODE_OPTIONS=--pending-deprecation "
+
+
+def conda_prefix(package: str) -> str:
+    """Returns a directory with a package of conda-forge, which is kept for later runs."""
+    prefix = Path(KEPT, package.replace("=", "-"))
+    if not (prefix / "complete").exists():
+        shutil.rmtree(prefix, ignore_errors=True)
+        run(micromamba(), "create", "-y", "-p", str(prefix), "--override-channels", "-c", "conda-forge", package)
+        (prefix / "complete").touch()
+    return str(prefix)
 
 
 def quickstart_lines(language: str) -> list[str]:
@@ -30,23 +43,42 @@ def quickstart_lines(language: str) -> list[str]:
 
 
 class Terminal(unittest.TestCase):
+    language: str  # as its tabs name it
+    runtime: str  # a package of conda-forge
+    preparation_lines_max = 3
+
     def setUp(self) -> None:
         self.folder = tempfile.mkdtemp(dir=KEPT, prefix="run-")
         self.addCleanup(shutil.rmtree, self.folder)
         os.makedirs(self.folder + "/upper/root/app")
+        self.tree = Tree.bare()
+        self.prefixes = [conda_prefix(self.runtime)]  # The tree has each at the same path, and its bin/ on the PATH.
 
-    def shell(self, tree: Tree, script: str, network: str | None = None) -> Box:
+    def shell(self, script: str, network: str | None = None) -> Box:
         """Each shell has the files and variables that the one before it left."""
         script = "[ ! -f ~/env ] || . ~/env\n%s\nexport -p > ~/env" % script
-        box = Box(tree, self.folder, ["bash", "-ec", script], network, ONLINE + CLONE, workdir="/root/app",
-                  env={**proxies(), **ENV})
+        binds = [*ONLINE, DOWNLOADS, *(f"{prefix}:{prefix}:ro" for prefix in self.prefixes)]
+        path = "".join(prefix + "/bin:" for prefix in self.prefixes) + PATH
+        box = Box(self.tree, self.folder, ["bash", "-ec", script], network, binds, workdir="/root/app",
+                  env={**proxies(), **TRUST, "HOME": "/root", "PATH": path})
         self.addCleanup(box.close)
         return box
 
-    def type(self, tree: Tree, line: str, exit_code: int = 0) -> str:
-        box = self.shell(tree, "{ %s\n} || exit" % line)
+    def assert_nothing_deprecated(self, line: str, output: str) -> None:
+        self.assertEqual([found[0] for found in DEPRECATION.finditer(output)], [], line)
+
+    def type(self, line: str, exit_code: int = 0, network: str | None = None) -> str:
+        box = self.shell("{ %s\n} || exit" % line, network)
         self.assertEqual(box.process.wait(5 * PATIENCE), exit_code, "%s\n%s" % (line, box.said()[-4000:]))
+        self.assert_nothing_deprecated(line, box.said())
         return box.said()
+
+    def install(self) -> None:
+        """Types the quickstart's lines before `troupe init`."""
+        for line in quickstart_lines(self.language):
+            if "troupe init" in line:
+                break
+            self.type(line)
 
     def private_network(self) -> str:
         """The default ports are free in it."""
@@ -56,87 +88,93 @@ class Terminal(unittest.TestCase):
         run("ip", "-n", name, "link", "set", "lo", "up")
         return name
 
+    def test_the_quickstart(self) -> None:
+        self.type("! command -v cc gcc make")
+        *preparation, dev, send = quickstart_lines(self.language)
+        self.assertLessEqual(len(preparation), self.preparation_lines_max)
+        start = time.monotonic()
+        for line in preparation:
+            self.type(line)
+        box = self.shell(ALL_WARNINGS + dev + "\nwait $!", self.private_network())
+        until("the console's address", lambda: "http://" in box.said() or box.process.poll() is not None)
 
-class Cases(Terminal):
-    language: str  # as its tabs name it
-    packages: str  # of Debian
+        def beside(line: str) -> subprocess.CompletedProcess[str]:
+            return box.attempt("bash", "-c", ". /root/env && " + line)
+
+        until("the worker has connected", lambda: "counter" in beside("troupe types").stdout)
+        done = beside(send)
+        self.assertIn('"ok":true', done.stdout, done.stderr + box.said())
+        self.assert_nothing_deprecated(dev, done.stderr + box.said())
+        print("%.0f s ... " % (time.monotonic() - start), end="", flush=True)
+
+
+class WithLauncher(Terminal):
     troupe: str  # the installed launcher
     install_from_git: str
     import_sdk: str
 
-    def follow_quickstart(self, suite: str) -> None:
-        tree = Tree.bare(suite).after(APT + self.packages)
-        self.type(tree, "! command -v cc gcc make")
-        *preparation, dev, send = lines = quickstart_lines(self.language)
-        self.assertLessEqual(len(lines), 5)
-        start = time.monotonic()
-        for line in preparation:
-            self.type(tree, line)
-        box = self.shell(tree, dev + "\nwait $!", self.private_network())
-        until("the console's address", lambda: "http://" in box.said() or box.process.poll() is not None)
-
-        def beside(line: str) -> "subprocess.CompletedProcess[str]":
-            return box.attempt("bash", "-c", ". /root/env && " + line)
-
-        until("the worker has connected", lambda: "counter" in beside(self.troupe + " types").stdout)
-        done = beside(send)
-        self.assertIn('"ok":true', done.stdout, done.stderr + box.said())
-        print("%.0f s ... " % (time.monotonic() - start), end="", flush=True)
-
-    def test_the_quickstart_on_debian_12(self) -> None:
-        self.follow_quickstart("bookworm")
-
-    def test_the_quickstart_on_debian_13(self) -> None:
-        self.follow_quickstart("trixie")
-
     def test_the_launcher_becomes_the_program(self) -> None:
-        tree = Tree.bare().after(APT + self.packages)
-        for line in quickstart_lines(self.language):
-            if "troupe init" in line:
-                break
-            self.type(tree, line)
-        self.assertIn("many", self.type(tree, self.troupe + "d --shards=many", exit_code=2))
-        box = self.shell(tree, "exec %sd --data /root/data" % self.troupe, self.private_network())
+        self.install()
+        self.assertIn("many", self.type(self.troupe + "d --shards=many", exit_code=2))
+        box = self.shell("exec %sd --data /root/data" % self.troupe, self.private_network())
         until("the node responds", lambda: box.succeeds("cd /root/app && %s types" % self.troupe))
         self.assertTrue(box.sh("readlink /proc/1/exe").endswith("native/bin/trouped"))
         self.assertFalse(box.succeeds("grep -q LD_ /proc/1/environ"))
         self.assertEqual(box.stop(signal.SIGTERM), 0)
 
     def test_from_git_without_a_compiler_the_sdk_is_installed_alone(self) -> None:
-        tree = Tree.bare().after(APT + self.packages).after(APT + "git")
-        self.type(tree, self.install_from_git % "/root/troupe")
-        self.type(tree, self.import_sdk)
-        self.assertRegex(self.type(tree, self.troupe + " status", exit_code=127),
-                         "(?s)has only the SDK.*make is missing.*librocksdb-dev")
-
-    def test_from_git_with_a_compiler_the_node_is_built(self) -> None:
-        """On this machine, and without optimization, which would take minutes."""
-        script = "%s && %sd --version && %s --version" % (self.install_from_git % ROOT, self.troupe, self.troupe)
-        subprocess.run(["bash", "-c", script], cwd=self.folder, env={**os.environ, "CFLAGS": "-O0 -g0"}, check=True,
-                       stdout=subprocess.DEVNULL)
+        self.tree = self.tree.after(APT + "git")
+        run("git", "clone", "--no-checkout", ROOT, self.folder + "/upper/root/troupe")
+        self.type(self.install_from_git % "/root/troupe")
+        self.type(self.import_sdk)
+        self.assertRegex(self.type(self.troupe + " status", exit_code=127), "(?s)SDK.*make is missing.*GCC 16")
 
 
-class Python(Cases):
-    language, packages, troupe = "Python", "python3-venv", ".venv/bin/troupe"
+class Python(WithLauncher):
+    language, runtime, troupe = "Python", "python=3.15", ".venv/bin/troupe"
     install_from_git = 'python3 -m venv .venv && .venv/bin/pip install "git+file://%s#subdirectory=sdk/python"'
     import_sdk = ".venv/bin/python -c 'import troupe'"
 
+    def test_the_readme_shows_a_cluster_an_nng_call_and_a_load_test(self) -> None:
+        section = Path(ROOT, "README.md").read_text().partition("\n## A cluster, an nng call and a load test\n")[2]
+        packages, script, stop = re.findall(r"(?s)`apt install (.*?)`.*?```bash\n(.*?)```\n\n`(.*?)`", section)[0]
+        self.tree = self.tree.after(APT + packages)
+        self.install()
+        start = time.monotonic()
+        output = self.type("bash -e -o pipefail -c " + shlex.quote(f"{script}{stop}; wait $!"),
+                           network=self.private_network())
+        self.assertRegex(output, r"(?ms)^ready .*^  seq: 1$.*^  seq: 2$.*^Deposit +[1-9]")
+        print("%.0f s ... " % (time.monotonic() - start), end="", flush=True)
 
-class Node(Cases):
-    language, packages, troupe = "TypeScript", "nodejs npm", "node_modules/.bin/troupe"
+    def test_from_git_with_a_compiler_the_node_is_built(self) -> None:
+        """On this machine. npm runs the same script, so it does not compile the node again."""
+        script = "%s && %sd --version && %s --version" % (self.install_from_git % ROOT, self.troupe, self.troupe)
+        run("env", "CFLAGS=" + UNOPTIMIZED, "bash", "-c", script, cwd=self.folder)
+
+
+class Node(WithLauncher):
+    language, runtime, troupe = "TypeScript", "nodejs=26", "node_modules/.bin/troupe"
     install_from_git = "npm init -y && npm install git+file://%s"
     import_sdk = "node --input-type=module -e 'import \"troupe\"'"
 
 
 class Java(Terminal):
-    def test_the_manual_on_debian_12(self) -> None:
-        tree = Tree.bare().after(APT + "default-jdk-headless maven")
-        shutil.copy("/etc/ssl/certs/java/cacerts", self.folder + "/upper/root")
-        self.type(tree, "! command -v cc && export MAVEN_OPTS=-Djavax.net.ssl.trustStore=/root/cacerts")
-        *preparation, test, _, _ = quickstart_lines("Java")
-        start = time.monotonic()
-        for line in preparation:
-            self.type(tree, line)
-        # Without the archive's node, the test has to use the artifact's.
-        self.assertIn("Tests run: 2, Failures: 0", self.type(tree, "rm ~/troupe-*/bin/trouped && " + test))
-        print("%.0f s ... " % (time.monotonic() - start), end="", flush=True)
+    language, runtime = "Java", "openjdk=25"
+    preparation_lines_max = 4
+
+    def setUp(self) -> None:
+        """The tree gets this machine's Maven, since conda-forge lacks 3.10, and the CAs that this machine's trusts."""
+        super().setUp()
+        about = run("mvn", "--batch-mode", "--version")
+        (maven,), (jdk,) = (re.findall(label + r": (/.*)", about) for label in ("Maven home", "runtime"))
+        self.prefixes.append(maven)
+        shutil.copy(jdk + "/lib/security/cacerts", self.folder + "/upper/root")
+        self.type("export MAVEN_OPTS=-Djavax.net.ssl.trustStore=/root/cacerts")
+
+    def type(self, line: str, exit_code: int = 0, network: str | None = None) -> str:
+        if line != "mvn test":
+            return super().type(line, exit_code, network)
+        # Without the archive's node, the tests have to use the artifact's.
+        output = super().type(f"node=$(command -v trouped) && mv $node ~/hidden && {line} && mv ~/hidden $node")
+        self.assertIn("Tests run: 2, Failures: 0", output)
+        return output

@@ -7,7 +7,7 @@ import subprocess
 import time
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import TypeVar
+from pathlib import Path
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 ROOT = os.path.dirname(os.path.dirname(HERE))
@@ -16,7 +16,14 @@ PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 PATIENCE = 180
 # Root in a tree has no business with the machine's clock, kernel or devices.
 NOT_FOR_ROOT = "-sys_time,-sys_module,-sys_rawio,-sys_boot,-syslog,-wake_alarm,-audit_control,-audit_read,-mac_admin"
-T = TypeVar("T")
+# A build that only has to show that it works is not optimized, which saves most of its time.
+UNOPTIMIZED = "-O0 -g0"
+# A program in a tree reaches the registries with this machine's names and CAs. The CAs are not at Debian's path,
+# because the package ca-certificates could not replace a mounted file.
+CA_FILE = "/etc/machine-ca.crt"
+ONLINE = ["/etc/hosts:/etc/hosts:ro", "/etc/resolv.conf:/etc/resolv.conf:ro",
+          f"/etc/ssl/certs/ca-certificates.crt:{CA_FILE}:ro"]
+TRUST = dict.fromkeys(("PIP_CERT", "NODE_EXTRA_CA_CERTS", "MAMBA_SSL_VERIFY"), CA_FILE)
 used: set[str] = set()  # layers
 
 
@@ -27,7 +34,7 @@ def run(*words: str, cwd: str = ROOT, seconds: int = 3600) -> str:
     return done.stdout
 
 
-def until(what: str, look: Callable[[], T], seconds: int = PATIENCE) -> T:
+def until[T](what: str, look: Callable[[], T], seconds: int = PATIENCE) -> T:
     end = time.monotonic() + seconds
     while not (found := look()):
         assert time.monotonic() < end, "not within %d s: %s" % (seconds, what)
@@ -35,11 +42,17 @@ def until(what: str, look: Callable[[], T], seconds: int = PATIENCE) -> T:
     return found
 
 
-def mirror() -> str:
-    """Where this machine's apt gets Debian 12."""
-    found = run("apt-get", "indextargets", "--format", "$(REPO_URI)", "Label: Debian", "Codename: bookworm").split()
-    assert found, "apt knows no mirror of Debian 12: is it in the sources, and has apt-get update run?"
+def mirror(suite: str) -> str:
+    """Returns where this machine's apt gets a suite of Debian."""
+    found = run("apt-get", "indextargets", "--format", "$(REPO_URI)", "Origin: Debian", "Codename: " + suite).split()
+    assert found, f"apt knows no mirror of {suite}: is it in the sources, and has apt-get update run?"
     return found[0]
+
+
+def micromamba() -> str:
+    path = shutil.which("micromamba")
+    assert path, "micromamba is not on the PATH; the bare trees get Python, Node.js and Java from conda-forge with it"
+    return path
 
 
 def proxies() -> dict[str, str]:
@@ -63,14 +76,20 @@ class Tree:
     layers: tuple[str, ...]  # the lowest last
 
     @staticmethod
-    def bare(suite: str = "bookworm") -> "Tree":
-        path = os.path.join(KEPT, "bare" if suite == "bookworm" else "bare-" + suite)
+    def bare() -> "Tree":
+        """Debian 12 as its container image has it: with the security suite, which has clang-22, and with a dpkg that
+        does not sync."""
+        path = os.path.join(KEPT, "bookworm")
         if not os.path.exists(path):
-            shutil.rmtree(path + ".new", ignore_errors=True)
+            new = Path(path + ".new")
+            shutil.rmtree(new, ignore_errors=True)
             os.makedirs(KEPT, exist_ok=True)
-            run("env", *map("=".join, proxies().items()), "debootstrap", "--variant=minbase", suite,
-                path + ".new", mirror())
-            os.rename(path + ".new", path)
+            run("env", *map("=".join, proxies().items()), "debootstrap", "--variant=minbase", "bookworm", str(new),
+                mirror("bookworm"))
+            with open(new / "etc/apt/sources.list", "a") as sources:
+                sources.write(f"deb {mirror('bookworm-security')} bookworm-security main\n")
+            (new / "etc/dpkg/dpkg.cfg.d/unsafe").write_text("force-unsafe-io\n")
+            new.rename(path)
         return Tree((path,))
 
     def then(self, key: str, make: Callable[[str], None]) -> "Tree":
