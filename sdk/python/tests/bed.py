@@ -7,9 +7,10 @@ import logging.handlers
 import unittest
 from collections.abc import AsyncIterator
 from typing import Any
+from unittest import mock
 
 from node import Node
-from troupe import AsyncClient, Stored, Worker
+from troupe import AsyncClient, Stored, Worker, _consumer
 
 
 async def take(events: AsyncIterator[Stored[Any]], count: int) -> list[Stored[Any]]:
@@ -29,6 +30,8 @@ class Bed(unittest.IsolatedAsyncioTestCase):
         asyncio.get_running_loop().set_debug(False)
         self.stack = contextlib.AsyncExitStack()
         self.addAsyncCleanup(self.stack.aclose)
+        # A consumer learns that it has caught up, or may claim its tables, only when a poll returns.
+        self.enterContext(mock.patch.object(_consumer, "_POLL_MS", 200))
         self.log: Any = asyncio.Queue()
         logger, handler = logging.getLogger("troupe"), logging.handlers.QueueHandler(self.log)
         # Projections log in their own threads, and an asyncio.Queue is not thread-safe.

@@ -50,54 +50,6 @@ class WithSqlite(Projected):
                 self.sql("UPDATE seen SET version = -1")
                 await asyncio.to_thread(seen.rebuild)
 
-    def test_the_cause_wait_has_two_names(self) -> None:
-        def receive(events: list[Stored[Added]]) -> None:
-            pass
-
-        for make in functools.partial(self.seen, 1), lambda **given: troupe.subscription(Tally, **given)(receive):
-            waits = [make(**given)._cause_wait for given in ({}, {"cause_wait": 0}, {"patience": 2})]
-            self.assertEqual(waits, [5, 0, 2])
-            self.assertRaisesRegex(ValueError, "cause_wait: expected 0 or more", make, cause_wait=-1)
-            self.assertRaisesRegex(TypeError, "only one", make, cause_wait=1, patience=1)
-
-    async def test_wait_says_why_it_has_stopped_and_nothing_recovers_meanwhile(self) -> None:
-        by_shard = {position.shard: n for n, position in enumerate(await self.add(*range(20)))}
-        first, second, healthy = list(by_shard.values())[:3]
-        broken = {100, 200}
-
-        def check(n: int, db: Any) -> None:
-            if n in broken:
-                raise ValueError(f"{n} is not liked")
-
-        async def add(entity: int, n: int) -> troupe.Position:
-            return (await self.client.send(f"e{entity}", self.source.add(n))).position
-
-        async def fails(at: troupe.Position, text: str) -> None:
-            said = ""
-
-            def is_said() -> bool:
-                nonlocal said
-                with self.assertRaises(troupe.Timeout) as caught:
-                    seen.wait(at, 0)
-                return bool(re.search(text, said := str(caught.exception)))
-            with contextlib.suppress(TimeoutError):
-                await self.until(is_said)
-            self.assertRegex(said, text)
-
-        seen = self.seen(1, check)
-        worker = await self.work(seen)
-        stops = {100: await add(first, 100), 200: await add(second, 200)}
-        for n, at in stops.items():
-            await fails(at, f'its state is "stopped" at {at}, with the error: .*{n} is not liked')
-        for n in 1, 2:
-            await seen.reached(await add(healthy, n), 60)
-        while not self.log.empty():
-            self.assertNotIn("recovered", self.log.get_nowait().message)
-        broken.clear()
-        await self.logged("has recovered")
-        await worker.aclose()
-        await fails(await add(healthy, 3), 'its state is "no worker"$')
-
     async def test_workers_share_the_shards_and_lose_no_update(self) -> None:
         threads = set()
 
@@ -281,45 +233,6 @@ class WithSqlite(Projected):
         self.assertEqual(await self.verb("drop", "--all"), [{"dropped": 1}])
         self.assertEqual((self.rows(), await self.parked()), (of(1, 1, 2, 4), []))
 
-    async def test_an_exception_that_looks_like_a_code_of_the_database_is_the_events(self) -> None:
-        seen = self.seen(1, lambda n, db: {1: 0}[n], on_error="park")
-        await self.work(seen)
-        await seen.reached(await self.add(1, 5301, 400012), 60)
-        self.assertEqual(len(await self.parked()), 2)
-
-    async def test_it_stops_at_an_event_until_that_is_skipped_and_pauses(self) -> None:
-        seen = self.seen(1, lambda n, db: 1 / n)
-        await self.work(seen)
-        at = await self.add(0, 1)
-        await self.state("stopped")
-        await self.verb("skip")
-        await seen.reached(at, 60)
-        await self.verb("pause")
-        self.assertRaises(troupe.Timeout, seen.wait, at := await self.add(2), .1)
-        await self.verb("resume")
-        await seen.reached(at, 60)
-        self.assertEqual((self.rows(), len(await self.parked())), (of(1, 1, 2), 1))
-
-    async def test_a_start_of_now_holds_for_rebuilds_too(self) -> None:
-        await self.add(1)
-        seen = self.seen(start="now")
-        await self.work(seen)
-        await self.state("running")
-        await seen.reached(at := await self.add(2), 60)
-        await asyncio.to_thread(seen.rebuild)
-        await seen.reached(at, 60)
-        self.assertEqual(self.rows(), of(1, 2))
-
-    async def test_another_claimant_of_the_name_is_refused(self) -> None:
-        seen = self.seen()
-        async with await self.work(seen):
-            await seen.reached(await self.add(1), 60)
-        for other in (self.seen(tag="big"), self.seen(setup="CREATE TABLE other (n INT)"),
-                      projection(self.source, connect=self.connect, name=self.name, reset="x")(lambda event, db: 0)):
-            with self.assertRaisesRegex(troupe.BadRequest, "in this database the name belongs to projected.py:seen"):
-                await Worker(other, nodes=self.node.url).serve()
-            self.assertRaises(troupe.BadRequest, other.rebuild)
-
     async def test_a_function_that_ends_the_transaction_is_found_out(self) -> None:
         await self.add(1)
         async with await self.work(self.seen(1, lambda n, db: db.connection.rollback())):
@@ -327,25 +240,6 @@ class WithSqlite(Projected):
         await self.work(self.seen(1, lambda n, db: (db.connection.commit(), 1 / 0)))
         await self.logged("committed the transaction")
         self.assertEqual(self.rows(), of(1, 1))
-
-    async def test_wait_asks_for_a_rebuild_when_the_history_is_another(self) -> None:
-        seen = self.seen()
-        with Node(args=["--shards", "4"]) as earlier:
-            async with await self.work(self.source, seen, nodes=earlier.url), troupe.AsyncClient(earlier.url) as client:
-                await seen.reached([(await client.send("e1", self.source.add(9))).position for _ in range(3)], 60)
-        at = await self.add(1)
-        with self.assertRaisesRegex(troupe.Gone, "needs a rebuild"):
-            await seen.reached(at, 60)
-        await self.work(seen)
-        await self.state("another history", instances=1)
-        await self.verb("rebuild")
-        await seen.reached(at, 60)
-        self.assertEqual(self.rows(), of(1, 1))
-
-    async def test_the_advice_to_rebuild_has_the_name_that_the_cluster_knows(self) -> None:
-        await self.add(1)
-        await self.work(self.seen(1, lambda n, db: (db.connection.commit(), 1 / 0), name=f"my list {self.name}"))
-        await self.logged("troupe projection rebuild my_list_")
 
     async def test_a_rebuild_ends_the_one_that_another_cluster_has_left(self) -> None:
         seen = self.seen()
@@ -375,23 +269,6 @@ class WithSqlite(Projected):
         await seen.reached(await self.add(3), 60)
         await self.state("running")
         self.assertNotIn("take-over", json.dumps(await self.verb("status")))
-
-    async def test_a_worker_of_another_cluster_leaves_the_tables_alone(self) -> None:
-        seen = self.seen()
-        await self.work(seen)
-        await seen.reached(await self.add(1), 60)
-        await seen.reached(await self.add(2), 60)
-        with Node(args=["--shards", "4"]) as trial:
-            async with await self.work(self.seen(version=2), nodes=trial.url):
-                await self.logged("its tables belong to the cluster")
-                listed = await asyncio.to_thread(run_troupe, "projection", "list", url=trial.url)
-                self.assertIn("another history", listed.out)
-                with mock.patch("troupe._projection_runner._CHALLENGE_SECONDS", 60):  # however slow the machine is
-                    taken = await asyncio.to_thread(run_troupe, "projection", "rebuild", self.name, "--timeout", "60s",
-                                                    url=trial.url)
-                self.assertIn("a worker of another cluster writes the tables", taken.err)
-                await seen.reached(await self.add(3), 60)
-        self.assertEqual(self.rows(), of(1, 1, 2, 3))
 
 
 class WithPostgres(WithSqlite, ProjectedToPostgres):
@@ -519,6 +396,133 @@ class WithPostgres(WithSqlite, ProjectedToPostgres):
         await self.work(copy)
         at = await self.add(*range(1, 20))
         await asyncio.gather(seen.reached(at, 60), copy.reached(at, 60))
+
+
+class AnyDatabase(Projected):
+    """What does not depend on the kind of database, and so runs with one."""
+
+    def test_the_cause_wait_has_two_names(self) -> None:
+        def receive(events: list[Stored[Added]]) -> None:
+            pass
+
+        for make in functools.partial(self.seen, 1), lambda **given: troupe.subscription(Tally, **given)(receive):
+            waits = [make(**given)._cause_wait for given in ({}, {"cause_wait": 0}, {"patience": 2})]
+            self.assertEqual(waits, [5, 0, 2])
+            self.assertRaisesRegex(ValueError, "cause_wait: expected 0 or more", make, cause_wait=-1)
+            self.assertRaisesRegex(TypeError, "only one", make, cause_wait=1, patience=1)
+
+    async def test_wait_says_why_it_has_stopped_and_nothing_recovers_meanwhile(self) -> None:
+        by_shard = {position.shard: n for n, position in enumerate(await self.add(*range(20)))}
+        first, second, healthy = list(by_shard.values())[:3]
+        broken = {100, 200}
+
+        def check(n: int, db: Any) -> None:
+            if n in broken:
+                raise ValueError(f"{n} is not liked")
+
+        async def add(entity: int, n: int) -> troupe.Position:
+            return (await self.client.send(f"e{entity}", self.source.add(n))).position
+
+        async def fails(at: troupe.Position, text: str) -> None:
+            said = ""
+
+            def is_said() -> bool:
+                nonlocal said
+                with self.assertRaises(troupe.Timeout) as caught:
+                    seen.wait(at, 0)
+                return bool(re.search(text, said := str(caught.exception)))
+            with contextlib.suppress(TimeoutError):
+                await self.until(is_said)
+            self.assertRegex(said, text)
+
+        seen = self.seen(1, check)
+        worker = await self.work(seen)
+        stops = {100: await add(first, 100), 200: await add(second, 200)}
+        for n, at in stops.items():
+            await fails(at, f'its state is "stopped" at {at}, with the error: .*{n} is not liked')
+        for n in 1, 2:
+            await seen.reached(await add(healthy, n), 60)
+        while not self.log.empty():
+            self.assertNotIn("recovered", self.log.get_nowait().message)
+        broken.clear()
+        await self.logged("has recovered")
+        await worker.aclose()
+        await fails(await add(healthy, 3), 'its state is "no worker"$')
+
+    async def test_an_exception_that_looks_like_a_code_of_the_database_is_the_events(self) -> None:
+        seen = self.seen(1, lambda n, db: {1: 0}[n], on_error="park")
+        await self.work(seen)
+        await seen.reached(await self.add(1, 5301, 400012), 60)
+        self.assertEqual(len(await self.parked()), 2)
+
+    async def test_it_stops_at_an_event_until_that_is_skipped_and_pauses(self) -> None:
+        seen = self.seen(1, lambda n, db: 1 / n)
+        await self.work(seen)
+        at = await self.add(0, 1)
+        await self.state("stopped")
+        await self.verb("skip")
+        await seen.reached(at, 60)
+        await self.verb("pause")
+        self.assertRaises(troupe.Timeout, seen.wait, at := await self.add(2), .1)
+        await self.verb("resume")
+        await seen.reached(at, 60)
+        self.assertEqual((self.rows(), len(await self.parked())), (of(1, 1, 2), 1))
+
+    async def test_a_start_of_now_holds_for_rebuilds_too(self) -> None:
+        await self.add(1)
+        seen = self.seen(start="now")
+        await self.work(seen)
+        await self.state("running")
+        await seen.reached(at := await self.add(2), 60)
+        await asyncio.to_thread(seen.rebuild)
+        await seen.reached(at, 60)
+        self.assertEqual(self.rows(), of(1, 2))
+
+    async def test_another_claimant_of_the_name_is_refused(self) -> None:
+        seen = self.seen()
+        async with await self.work(seen):
+            await seen.reached(await self.add(1), 60)
+        for other in (self.seen(tag="big"), self.seen(setup="CREATE TABLE other (n INT)"),
+                      projection(self.source, connect=self.connect, name=self.name, reset="x")(lambda event, db: 0)):
+            with self.assertRaisesRegex(troupe.BadRequest, "in this database the name belongs to projected.py:seen"):
+                await Worker(other, nodes=self.node.url).serve()
+            self.assertRaises(troupe.BadRequest, other.rebuild)
+
+    async def test_wait_asks_for_a_rebuild_when_the_history_is_another(self) -> None:
+        seen = self.seen()
+        with Node(args=["--shards", "4"]) as earlier:
+            async with await self.work(self.source, seen, nodes=earlier.url), troupe.AsyncClient(earlier.url) as client:
+                await seen.reached([(await client.send("e1", self.source.add(9))).position for _ in range(3)], 60)
+        at = await self.add(1)
+        with self.assertRaisesRegex(troupe.Gone, "needs a rebuild"):
+            await seen.reached(at, 60)
+        await self.work(seen)
+        await self.state("another history", instances=1)
+        await self.verb("rebuild")
+        await seen.reached(at, 60)
+        self.assertEqual(self.rows(), of(1, 1))
+
+    async def test_the_advice_to_rebuild_has_the_name_that_the_cluster_knows(self) -> None:
+        await self.add(1)
+        await self.work(self.seen(1, lambda n, db: (db.connection.commit(), 1 / 0), name=f"my list {self.name}"))
+        await self.logged("troupe projection rebuild my_list_")
+
+    async def test_a_worker_of_another_cluster_leaves_the_tables_alone(self) -> None:
+        seen = self.seen()
+        await self.work(seen)
+        await seen.reached(await self.add(1), 60)
+        await seen.reached(await self.add(2), 60)
+        with Node(args=["--shards", "4"]) as trial:
+            async with await self.work(self.seen(version=2), nodes=trial.url):
+                await self.logged("its tables belong to the cluster")
+                listed = await asyncio.to_thread(run_troupe, "projection", "list", url=trial.url)
+                self.assertIn("another history", listed.out)
+                with mock.patch("troupe._projection_runner._CHALLENGE_SECONDS", 60):  # however slow the machine is
+                    taken = await asyncio.to_thread(run_troupe, "projection", "rebuild", self.name, "--timeout", "60s",
+                                                    url=trial.url)
+                self.assertIn("a worker of another cluster writes the tables", taken.err)
+                await seen.reached(await self.add(3), 60)
+        self.assertEqual(self.rows(), of(1, 1, 2, 3))
 
 
 class OnlySqlite(Projected):

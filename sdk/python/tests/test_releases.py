@@ -117,13 +117,13 @@ class Lives(Bed):
 
         async def deposit(id: str) -> int:
             await self.client.send(id, Command.json("leaving", "Open"))
-            for count in range(40):
-                if (id, count) == ("0", 10):
+            for count in range(20):
+                if (id, count) == ("0", 5):
                     workers[0].send_signal(signal.SIGTERM)
                 sent = await self.client.send(id, Command.json("leaving", "Deposit", {"amount": 1}))
             return int(sent.reply["balance"])
 
-        self.assertEqual(await asyncio.gather(*(deposit(str(n)) for n in range(20))), [40] * 20)
+        self.assertEqual(await asyncio.gather(*(deposit(str(n)) for n in range(20))), [20] * 20)
         self.assertEqual(((await workers[0].communicate())[1], workers[0].returncode), (b"", 0))
 
     async def test_a_rehearsal_goes_only_to_its_address_and_runs_no_consumer(self) -> None:

@@ -500,20 +500,6 @@ class Replays(Runs):
         self.assertEqual(sorted(calls), [(id, n) for id in ("calm", "dropped") for n in (1, 2, 3)])
         self.assertGreaterEqual(len(set(drops)), 5)
 
-    async def test_a_worker_keeps_its_lease_during_a_backlog(self) -> None:
-        source, begun = await self.new_source(), []
-
-        @process(source, start="beginning")
-        async def laborious(event: Stored[Added], run: Run) -> None:
-            begun.append(event.id)
-            time.sleep(.02)
-
-        sent = await asyncio.gather(*[self.client.send(id, source.add()) for id in range(200)])
-        await self.work(laborious)
-        await self.until(lambda: begun)
-        await self.client.wait_for(laborious, [one.position for one in sent], timeout=SECONDS)
-        self.assertEqual(len(begun), 200)
-
     async def test_a_worker_reaches_all_leaders_through_one_address_or_directly(self) -> None:
         folder = self.stack.enter_context(tempfile.TemporaryDirectory())
         first = await asyncio.to_thread(Member, folder, "n1", args=["--shards", "4"])

@@ -110,9 +110,11 @@ class Workers(Bed):
     async def test_a_node_that_joins_is_found(self) -> None:
         folder = self.stack.enter_context(tempfile.TemporaryDirectory())
         first = Member(folder, "n1", args=["--shards", "2"])
+        self.stack.callback(first.close)
         self.stack.callback(first.kill9)
         await self.work(Tally, nodes=first.url)
         second = await asyncio.to_thread(Member, folder, "n2", first.url)
+        self.stack.callback(second.close)
         self.stack.callback(second.kill9)
         await self.logged("serving tally at " + second.url)
         async with AsyncClient(second.url) as client:
