@@ -90,8 +90,8 @@ class WithSqlite(Projected):
         await self.counts_once(self.engine())
 
     async def test_a_sessionmaker_of_an_engine_that_commits_by_itself(self) -> None:
-        engine = self.engine(isolation_level="AUTOCOMMIT", future=True)
-        await self.counts_once(orm.sessionmaker(engine, future=True))
+        engine = self.engine(isolation_level="AUTOCOMMIT")
+        await self.counts_once(orm.sessionmaker(engine))
         with engine.connect() as own:
             own.execute(sa.text("UPDATE total SET n = 0"))
         self.assertEqual(self.sql("SELECT n FROM total"), [0])

@@ -18,7 +18,8 @@ from projected import SEEN, Projected, ProjectedToPostgres, postgres
 from safe import wire
 from tally import Added, Tally
 from test_worker import OldTally
-from troupe import Command, Stored, Worker, _bookkeeping, _database, _scripts, projection
+from troupe import Command, Stored, Worker, _bookkeeping, _database, _projection_runner, _scripts, projection
+from troupe._link import cancel
 
 
 def of(version: int, *numbers: int) -> list[tuple[int, int]]:
@@ -410,6 +411,18 @@ class AnyDatabase(Projected):
             self.assertEqual(waits, [5, 0, 2])
             self.assertRaisesRegex(ValueError, "cause_wait: expected 0 or more", make, cause_wait=-1)
             self.assertRaisesRegex(TypeError, "only one", make, cause_wait=1, patience=1)
+
+    async def test_a_connection_is_closed_even_if_the_wait_for_that_is_cancelled(self) -> None:
+        thread, free = _projection_runner._Thread(self.seen()), threading.Event()
+        self.addCleanup(free.set)
+        working = asyncio.create_task(thread.call(lambda tables: free.wait(60)))
+        closing = asyncio.create_task(thread.close())
+        await self.until(lambda: thread._tables)
+        await cancel(closing)
+        free.set()
+        await working
+        await asyncio.to_thread(thread._executor.shutdown)
+        self.assertIsNone(thread._tables)
 
     async def test_wait_says_why_it_has_stopped_and_nothing_recovers_meanwhile(self) -> None:
         by_shard = {position.shard: n for n, position in enumerate(await self.add(*range(20)))}

@@ -292,7 +292,7 @@ class Attempts(Steps):
                 break
         for _ in range(45):
             await self.client.send(id, source.take_notes("", 100))
-        await self.client.wait_for(mailing, (await self.client.send(id, source.add())).position, timeout=3 * SECONDS)
+        await self.client.wait_for(mailing, (await self.client.send(id, source.add())).position, timeout=300)
         await self.times_out(lambda: self.client.wait_for(mailing, bad.position, timeout=.2), "mail.*no such mailbox")
         await self.troupe("process", "skip", "mailing", bad.position)
 

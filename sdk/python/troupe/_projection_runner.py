@@ -63,7 +63,7 @@ class _Thread:
     async def close(self) -> None:
         closed = asyncio.get_running_loop().run_in_executor(self._executor, self._close)
         self._executor.shutdown(wait=False)
-        await closed
+        await asyncio.shield(closed)  # A cancellation would drop the call while it waits behind other work.
 
 
 def _text(error: BaseException) -> str:
