@@ -4,6 +4,7 @@ from uuid import uuid4
 
 import pytest
 from fastapi.testclient import TestClient
+from sqlalchemy import Engine
 
 from api import create_app
 from listing import make_listing, open_database
@@ -14,9 +15,15 @@ ANN, BOB = {"email": "ann@example.com"}, {"email": "bob@example.com"}
 
 
 @pytest.fixture
-def node(troupe_node: StartNode, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> TestNode:
+def engine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Engine]:
     monkeypatch.setenv("DATABASE_URL", f"sqlite:///{tmp_path}/test.db")
-    return troupe_node(Workshop, make_listing(open_database()))
+    yield (engine := open_database())
+    engine.dispose()
+
+
+@pytest.fixture
+def node(engine: Engine, troupe_node: StartNode) -> TestNode:
+    return troupe_node(Workshop, make_listing(engine))
 
 
 @pytest.fixture
