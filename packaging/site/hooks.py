@@ -23,7 +23,8 @@ OUTSIDE = "ARCHITECTURE.md", "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md"
 LISTINGS = "c-api", "messages", "typescript-api", "python-api", "CHANGELOG"
 # How much a hit counts in these sections of the menu, where one in a guide counts 1 (theme/search.js).
 WEIGHTS = {"Reference": .8, "C": .7, "Internals": .5}
-# The fields that the search weighs separately, for each section by its location.
+# The entries of the search's index by location: each page's title, and each section's fields that are weighed
+# separately. They replace the theme's, which have markup and no location for the section under a page's heading.
 SECTIONS: dict[str, dict[str, str]] = {}
 
 
@@ -60,11 +61,13 @@ def on_page_content(content: str, page: Any, config: Any, files: Files) -> None:
     names = [plain(title).rstrip("¶") for title in re.findall(r"<h1.*?</h1>", content)[:1]]
     names += [page.title, *(group.title for group in page.ancestors[:-1])]
     topic = " ".join(dict.fromkeys(" ".join(names).lower().split()))
-    parts = re.split(r'<h[1-3] id="([^"]+)".*?</h[1-3]>', content, flags=re.S)
-    for anchor, body in zip(parts[1::2], parts[2::2]):
+    SECTIONS[page.url] = {"title": page.title, "text": "", "code": ""}
+    parts = re.split(r'<h[1-3] id="([^"]+)"[^>]*>(.*?)</h[1-3]>', content, flags=re.S)
+    for anchor, heading, body in zip(parts[1::3], parts[2::3], parts[3::3]):
         pieces = re.split(r"(<pre.*?</pre>)", re.sub(r"<label.*?</label>", "", body), flags=re.S)
         SECTIONS[f"{page.url}#{anchor}"] = {
-            "page": topic, "text": plain(" ".join(pieces[::2])), "code": plain(" ".join(pieces[1::2]))}
+            "title": plain(heading).rstrip("¶"), "page": topic, "text": plain(" ".join(pieces[::2])),
+            "code": plain(" ".join(pieces[1::2]))}
 
 
 def on_post_page(output: str, page: Any, config: Any) -> str:
@@ -86,11 +89,12 @@ def on_post_build(config: Any) -> None:
     index = json.loads(path.read_text())
     weights = {page.stem: WEIGHTS.get(title, 1) for title, pages in sizes.sections().items() for page in pages}
     keywords = read_keywords()
+    index["docs"] = [{"location": location, **fields} for location, fields in SECTIONS.items()]
     for entry in index["docs"]:
         name = entry["location"].partition(".html")[0]
         entry["weight"] = weights.get(name, min(WEIGHTS.values()))
-        entry.update(SECTIONS.get(entry["location"], {}), keywords=keywords.pop(entry["location"], ""))
-        if name in LISTINGS or "#" not in entry["location"]:
+        entry["keywords"] = keywords.pop(entry["location"], "")
+        if name in LISTINGS:
             entry.update(text="", code="")
     if keywords:
         raise SystemExit("packaging/site/keywords.txt names sections that do not exist: " + ", ".join(keywords))
