@@ -124,7 +124,8 @@ class Files(unittest.TestCase):
         formats = dict(re.findall(r"^\| ([\d.]+) \| (\d+) \|$", text("docs/upgrade.md"), re.M))
         rows = {commit: formats[version]
                 for version, commit in re.findall(r"^\| ([\d.]+) \| (\w+) \| yes", text("docs/storage.md"), re.M)}
-        self.assertEqual(set(rows), set(os.listdir(os.path.join(ROOT, "tests/compat"))) - {"suites"})
+        self.assertEqual(set(rows), {name for name in os.listdir(os.path.join(ROOT, "tests/compat"))
+                                     if os.path.isdir(os.path.join(ROOT, "tests/compat", name, "stores"))})
         now, = found(r"^#define PS_STORE_FORMAT +(\d+)", "persistence/store.h")
         self.assertLessEqual(set(range(1, int(now))), set(map(int, rows.values())))
 
