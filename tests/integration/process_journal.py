@@ -6,9 +6,7 @@ their event. sdk/*/test* has the tests of those that ask the journal themselves,
 """
 import os
 import struct
-import subprocess
 import sys
-import tarfile
 import tempfile
 import unittest
 from typing import Any
@@ -21,20 +19,6 @@ from troupe_client import (BAD_REQUEST, OK, UNAVAILABLE, TroupeClient, chunk, co
                            encode_call, fields, number)
 
 KEY = 0xd3e4d42e  # what the name "mine" is in command ids: ac_process_key
-PROGRAM = '''
-import asyncio, sys, troupe
-from troupe import Command
-
-@troupe.process("account", name="mine")
-async def mine(event, send):
-    for step in sys.argv[1:] if event.id == "cause" else []:
-        if step == "wait":
-            await asyncio.Event().wait()
-        to, amount = step.split("=")
-        await send(to, Command.json("account", "Deposit", {"amount": int(amount)}))
-
-troupe.run(mine)
-'''
 
 
 class Case(unittest.TestCase):
@@ -121,46 +105,6 @@ class Commands(Case):
         self.assertEqual(self.deposits("a"), [1] * 8)
         self.assertEqual([self.positional(at, (0, "account", "b", "Deposit", {"amount": 1}))[0].code for at in places],
                          [UNAVAILABLE] * 8)
-
-
-class Packages(Case):
-    def setUp(self) -> None:
-        self.home = self.enterContext(tempfile.TemporaryDirectory())
-        with tarfile.open(ROOT + "/tests/compat/6412d1f6/packages.tar.gz") as tar:
-            tar.extractall(self.home, [one for one in tar if os.path.normpath(one.name).startswith("python")])
-        with open(self.home + "/app.py", "w") as file:
-            file.write(PROGRAM)
-        self.open_accounts()
-
-    def work(self, packages: str, *steps: str) -> "subprocess.Popen[bytes]":
-        path = self.home + "/python" if packages == "old" else ROOT + "/sdk/python"
-        worker = subprocess.Popen([sys.executable, self.home + "/app.py", *steps], stderr=subprocess.DEVNULL,
-                                  env=dict(os.environ, PYTHONPATH=path, TROUPE_URL=self.node.url))
-        self.addCleanup(worker.wait)
-        self.addCleanup(worker.kill)
-        return worker
-
-    def half_done(self) -> None:
-        """The old package deposits 1, and is killed while its function waits."""
-        worker = self.work("old", "a=1", "wait")
-        until(self, lambda: self.deposits("a"))
-        worker.kill()
-        worker.wait()
-
-    def test_changed_code_in_the_old_package_stalls_until_it_is_told_to_continue(self) -> None:
-        self.half_done()
-        self.work("old", "a=2", "a=1", "b=3")
-        self.assertIn("Deposit to account/a with another value of field amount", self.stalled())
-        self.assertEqual(self.deposits("a"), [1])
-        self.troupe("process", "continue", "mine", self.place)
-        until(self, lambda: self.deposits("b"))
-        self.assertEqual((self.deposits("a"), self.deposits("b")), ([1, 2], [3]))
-
-    def test_the_new_package_finishes_with_other_code_what_the_old_one_began(self) -> None:
-        self.half_done()
-        self.work("new", "a=1", "a=1", "b=3")
-        until(self, lambda: self.deposits("b"))
-        self.assertEqual((self.deposits("a"), self.deposits("b")), ([1, 1], [3]))
 
 
 if __name__ == "__main__":

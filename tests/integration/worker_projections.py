@@ -1,11 +1,10 @@
 #!/usr/bin/env python3
-"""Projections of Python and TypeScript programs in one SQLite file, with this package and those of 0.6.0 and 0.14.0."""
+"""Projections of Python and TypeScript programs in one SQLite file."""
 import contextlib
 import os
 import re
 import sqlite3
 import subprocess
-import tarfile
 import tempfile
 import unittest
 from pathlib import Path
@@ -17,15 +16,13 @@ from safe import SafeNode
 
 # Each takes: the projection's name, what it writes into its rows, its version, and "rebuild" or a position to wait for.
 PROGRAMS = {"py": """
-import os, sqlite3, sys, troupe
+import sqlite3, sys, troupe
 name, label, version, *verb = sys.argv[1:]
 
 @troupe.projection("account", name=name, connect=lambda: sqlite3.connect("db"), reset=f"DROP TABLE {name}",
                    setup=f"CREATE TABLE {name} (id TEXT, label TEXT)", **{"version": 2} if version == "2" else {})
 def rows(event, db):
     db.execute(f"INSERT INTO {name} VALUES (?, ?)", (event.id, label))
-    if label == "dies" and event.id == "last":
-        os.kill(os.getpid(), 9)
 
 if verb:
     rows.rebuild() if verb == ["rebuild"] else rows.wait(verb[0], 60)
@@ -39,7 +36,6 @@ const options = { create: `CREATE TABLE ${name} (id TEXT, label TEXT)`, drop: `D
 const view = projection(name, options).on("account", {
   async AccountOpened(_, { id, sql }) {
     await sql([`INSERT INTO ${name} VALUES (`, ",", ")"], id, label);
-    if (label === "dies" && id === "last") process.kill(process.pid, 9);
   },
 }).into(sqlite(new Database("db")));
 new Client();
@@ -54,24 +50,18 @@ def setUpModule() -> None:
 class Packages(unittest.TestCase):
     def setUp(self) -> None:
         self.home = Path(self.enterContext(tempfile.TemporaryDirectory(prefix="troupe-test-")))
-        for package, commit in ("old", "6412d1f6"), ("thick", "199b906e"):
-            with tarfile.open(f"{ROOT}/tests/compat/{commit}/packages.tar.gz") as tar:
-                tar.extractall(self.home / package)
-        (self.home / "new").mkdir()
-        (self.home / "new/python").symlink_to(ROOT + "/sdk/python")
         for name in ("node_modules", "package.json"):
-            (self.home / "new" / name).symlink_to(f"{ROOT}/build/typescript/{name}")
-        for package in ("old", "thick", "new"):
-            for language, text in PROGRAMS.items():
-                (self.home / package / f"rows.{language}").write_text(text)
+            (self.home / name).symlink_to(f"{ROOT}/build/typescript/{name}")
+        for language, text in PROGRAMS.items():
+            (self.home / f"rows.{language}").write_text(text)
         self.node = self.enterContext(Node(args=["--shards", "4", "--workers", "1"]))
         self.ids: list[str] = []
 
-    def start(self, package: str, language: str, *words: str) -> "subprocess.Popen[bytes]":
+    def start(self, language: str, *words: str) -> "subprocess.Popen[bytes]":
         log = self.enterContext(open(self.home / "log", "a"))
         process = self.enterContext(subprocess.Popen(
-            ["python3" if language == "py" else "node", f"{package}/rows.{language}", *words], cwd=self.home,
-            stderr=log, env={**os.environ, "TROUPE_URL": self.node.url, "PYTHONPATH": f"{package}/python"}))
+            ["python3" if language == "py" else "node", f"rows.{language}", *words], cwd=self.home,
+            stderr=log, env={**os.environ, "TROUPE_URL": self.node.url, "PYTHONPATH": ROOT + "/sdk/python"}))
         self.addCleanup(process.kill)
         return process
 
@@ -87,9 +77,9 @@ class Packages(unittest.TestCase):
         with contextlib.closing(sqlite3.connect(self.home / "db", timeout=60)) as db:
             return sorted(db.execute(f"SELECT id, label FROM {name}"))
 
-    def has(self, at: str, package: str, language: str, name: str, label: str = "", version: str = "1") -> None:
+    def has(self, at: str, language: str, name: str, label: str = "", version: str = "1") -> None:
         """After that program's wait, each event has one row; with that label, if one is given."""
-        self.assertEqual(self.start(package, language, name, "", version, at).wait(), 0,
+        self.assertEqual(self.start(language, name, "", version, at).wait(), 0,
                          (self.home / "log").read_text())
         self.assertEqual([(id, label and found) for id, found in self.rows(name)],
                          [(id, label) for id in sorted(self.ids)])
@@ -97,11 +87,11 @@ class Packages(unittest.TestCase):
     def one_database(self, *languages: str) -> None:
         at = self.open("a", "b")
         for language in languages:
-            self.start("new", language, "of_" + language, "one", "1")
-            self.has(at, "new", language, "of_" + language, "one")
-        self.start("new", languages[1], "of_" + languages[0], "two", "2")
+            self.start(language, "of_" + language, "one", "1")
+            self.has(at, language, "of_" + language, "one")
+        self.start(languages[1], "of_" + languages[0], "two", "2")
         self.logged("stops writing")
-        self.has(self.open("c"), "new", languages[0], "of_" + languages[0], "two")
+        self.has(self.open("c"), languages[0], "of_" + languages[0], "two")
 
     def test_python_and_then_typescript_project_into_one_database(self) -> None:
         self.one_database("py", "js")
@@ -112,68 +102,31 @@ class Packages(unittest.TestCase):
     def test_a_token_that_is_too_narrow_is_not_blamed_on_old_nodes(self) -> None:
         self.node = self.enterContext(SafeNode(tls=False))
         with mock.patch.dict(os.environ, TROUPE_TOKEN=self.node.token("narrow", "status")):
-            for worker in [self.start("new", language, "of_" + language, "one", "1") for language in PROGRAMS]:
+            for worker in [self.start(language, "of_" + language, "one", "1") for language in PROGRAMS]:
                 self.assertNotEqual(worker.wait(60), 0)
         self.logged("lacks the permission")
         self.assertNotIn("upgrade the nodes", (self.home / "log").read_text())
 
-    def upgrade(self, language: str, refusal: str) -> None:
-        self.start("old", language, "rows", "old", "1")
-        self.has(self.open("a", "b", "last"), "old", language, "rows", "old")
-        beside = self.start("new", language, "rows", "new", "1")
-        until(self, lambda: "running" in run_troupe("projection", "status", "rows", url=self.node.url).out)
-        self.has(self.open(*"cdefgh"), "old", language, "rows")
-        beside.kill()
-        before = self.rows("rows")
-        self.assertEqual(self.start("new", language, "rows", "dies", "2").wait(60), -9)
-        self.assertEqual(self.rows("rows"), before)
-        self.has(self.open("i"), "old", language, "rows")
-        newer = self.start("new", language, "rows", "dies too late", "2")
-        self.logged("of version 2, is live")
-        self.has(self.open(*"jklm"), "old", language, "rows")
-        self.logged(refusal)
-        self.assertEqual([row for row in self.rows("rows") if not row[1].startswith("dies")], [])
-        self.assertIsNone(newer.poll())
-
-    def test_an_old_python_worker_writes_until_the_swap_which_outlasts_a_kill(self) -> None:
-        self.upgrade("py", "projection rows stops and tries again")
-
-    def test_an_old_typescript_worker_does_too(self) -> None:
-        self.upgrade("js", "its tables are of version 2")
-
-    def test_a_package_with_its_own_rebuilds_shares_the_tables_and_the_rebuilds(self) -> None:
-        at = self.open("a", "last")
-        for language, first, second in ("py", "thick", "new"), ("js", "new", "thick"):
-            for package in first, second:
-                self.start(package, language, language, "one", "1")
-            status = "projection", "status", language, "--json"
-            until(self, lambda: '"instances":2' in run_troupe(*status, url=self.node.url).out)
-            self.has(at, second, language, language, "one")
-            self.assertEqual(self.start(first, language, language, "dies", "2").wait(60), -9)
-            self.start(second, language, language, "two", "2")
-            self.logged(f"{language}: generation 2, of version 2, is live")
-            self.has(at, first, language, language, version="2")
-
     def test_typescript_asks_for_a_rebuild_when_the_nodes_data_was_removed(self) -> None:
-        worker = self.start("new", "js", "rows", "one", "1")
-        self.has(self.open("a", "b"), "new", "js", "rows")
+        worker = self.start("js", "rows", "one", "1")
+        self.has(self.open("a", "b"), "js", "rows")
         worker.kill()
         self.node, self.ids = self.enterContext(Node(args=["--shards", "4", "--workers", "1"])), []
         at = self.open("a")
-        self.assertEqual(self.start("new", "js", "rows", "", "1", at).wait(), 1)
+        self.assertEqual(self.start("js", "rows", "", "1", at).wait(), 1)
         self.logged("must be rebuilt: its tables were built from an event history")
-        self.start("new", "js", "rows", "two", "1")
-        self.assertEqual(self.start("new", "js", "rows", "", "1", "rebuild").wait(), 0)
-        self.has(at, "new", "js", "rows", "two")
+        self.start("js", "rows", "two", "1")
+        self.assertEqual(self.start("js", "rows", "", "1", "rebuild").wait(), 0)
+        self.has(at, "js", "rows", "two")
 
     def test_a_worker_of_another_cluster_does_not_rebuild_on_request_while_the_owner_runs(self) -> None:
-        self.start("new", "py", "rows", "production", "1")
-        self.has(self.open("a", "b"), "new", "py", "rows")
+        self.start("py", "rows", "production", "1")
+        self.has(self.open("a", "b"), "py", "rows")
         with contextlib.closing(sqlite3.connect(self.home / "db", timeout=60)) as db:
             until(self, lambda: db.execute("SELECT state ->> 'cluster' FROM troupe_projections").fetchone()[0])
         production, self.node = self.node, self.enterContext(Node(args=["--shards", "4", "--workers", "1"]))
-        self.assertEqual(self.start("new", "py", "rows", "", "2", "rebuild").wait(), 0)
-        self.start("new", "py", "rows", "trial", "2")
+        self.assertEqual(self.start("py", "rows", "", "2", "rebuild").wait(), 0)
+        self.start("py", "rows", "trial", "2")
         until(self, lambda: re.search("another cluster writes|being built", (self.home / "log").read_text()))
         self.assertNotIn("being built", (self.home / "log").read_text())
         self.node = production

@@ -1,13 +1,34 @@
 #!/usr/bin/env python3
-"""Does what is new in this release work with a later one? As ../f91d51f/check.py: check.py PREFIX [-v] [PART...]"""
-import importlib
-import os
+"""Version 0.4.0 was the first with tokens, an audit log, and `by` in events. The store has no keys."""
+import hashlib
 import sys
+from pathlib import Path
 
-HERE = os.path.dirname(os.path.abspath(__file__))
+sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
+import kit  # noqa: E402
+
+MODULES = "--module", "shop/shop.so", "--module", "shop/who.so"
+
+
+def token(name: str) -> str:
+    """This is no secret: it follows from the name, and only this store knows it."""
+    return "troupe_" + hashlib.sha256(name.encode()).hexdigest()[:48]
+
+
+class Stores(kit.Case):
+    def test_a_killed_node_with_tokens(self) -> None:
+        self.build_module("shop")
+        node = self.check_store("safe", "--examples", "no", *MODULES)
+        rows = self.ask("view deeds all")
+        self.troupe("projection", "rebuild", "deeds", "--wait")
+        self.becomes(lambda: self.ask("view deeds all"), rows)
+        for name, response in {"shop": [200, True], "reader": [200, None], "revoked": [401, object],
+                               "expired": [401, object]}.items():
+            self.same(self.http("GET", "/is-shop", headers={"Authorization": "Bearer " + token(name)}), response)
+        node.terminate()
+        self.start(node.data, *kit.WRITE_AND_VIEW, *MODULES)  # The examples have an account to delete.
+        self.check_sweep()
+
 
 if __name__ == "__main__":
-    sys.path.insert(0, os.path.join(os.path.dirname(HERE), "f91d51f"))
-    check = importlib.import_module("check")
-    vars(check).update(HERE=HERE, PARTS={"safe": "safe.py source", "old-safe": "safe.py binary", "names": "names.py"})
-    sys.exit(check.main(sys.argv[1:]))
+    kit.main()

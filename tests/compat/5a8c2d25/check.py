@@ -1,15 +1,26 @@
 #!/usr/bin/env python3
-"""Does what is new in this release work with a later one? As ../f91d51f/check.py: check.py PREFIX [-v] [PART...]"""
-import importlib
-import os
-import subprocess
+"""Version 0.13.0 was the first with transactions and unique values."""
 import sys
+from pathlib import Path
 
-HERE = os.path.dirname(os.path.abspath(__file__))
+sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
+import kit  # noqa: E402
+
+
+class Stores(kit.Case):
+    def test_a_backup(self) -> None:
+        self.start(self.restore(self.unpack("backups") + "/shop", "restored"), *kit.WRITE_AND_VIEW)
+        self.check_events("together")
+
+    def test_a_killed_node_knows_its_transactions_and_its_claimed_values(self) -> None:
+        self.check_store("together")
+        self.copy("shop")
+        self.link_typescript()
+        for runtime, worker, client in (sys.executable, "shop.py", "client.py"), ("node", "worker.js", "client.js"):
+            self.work(runtime, worker)
+            self.run_program(runtime, client, "new", TROUPE_URL=self.url)
+        self.check_goes_on()
+
 
 if __name__ == "__main__":
-    subprocess.run(["make", "-s", "--no-print-directory", "-C", HERE + "/../../..", "typescript"], check=True)
-    sys.path.insert(0, os.path.join(os.path.dirname(HERE), "f91d51f"))
-    check = importlib.import_module("check")
-    vars(check).update(HERE=HERE, PARTS={"store": "kept.py", "names": "names.py"})
-    sys.exit(check.main(sys.argv[1:]))
+    kit.main()

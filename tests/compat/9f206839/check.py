@@ -1,18 +1,39 @@
 #!/usr/bin/env python3
-"""Does what is new in this release work with a later one? As ../f91d51f/check.py: check.py PREFIX [-v] [PART...]
-
-The later packages are those of this clone.
-"""
-import importlib
-import os
-import subprocess
+"""Version 0.10.0 was the first with metadata, tagged unions and named refusals."""
 import sys
+from datetime import timedelta
+from fractions import Fraction
+from pathlib import Path
+from uuid import UUID
 
-HERE = os.path.dirname(os.path.abspath(__file__))
+sys.path[:0] = [str(Path(__file__).resolve().parents[1]), str(Path(__file__).resolve().parent / "shop")]
+import kit  # noqa: E402
+from troupe import Client, EntityExists  # noqa: E402
+from wallet import Overpaid, Sepa, Visa, Wallet  # noqa: E402
+
+ID = UUID("0f8fad5b-d9cb-469f-a165-70867728950e")
+
+
+class Stores(kit.Case):
+    def test_a_killed_node_with_snapshots_and_the_metadata_of_a_timer_and_a_schedule(self) -> None:
+        self.start(self.store("metadata"))
+        self.work(sys.executable, str(self.here / "shop/wallet.py"))
+        self.check_events("metadata")
+        client = self.enterContext(Client(self.url, timeout=kit.PATIENCE))
+        wallet = client.state(Wallet, ID)
+        self.assertEqual((wallet.paid, wallet.methods), (Fraction(3, 7), [Sepa("DE12"), Visa("4242"), Sepa("FR76")]))
+        with self.assertRaises(Overpaid) as refusal:
+            client.send(ID, Wallet.pay(Fraction(1), Sepa("DE12")))
+        self.assertEqual(refusal.exception.left, Fraction(4, 7))
+        self.assertRaises(EntityExists, client.send, ID, Wallet.open(timedelta()))
+        self.assertEqual([entity.id for entity in client.entities(Wallet)], [str(ID)])
+
+        client.run_schedule("yearly")
+        self.becomes(
+            lambda: {one.data.why: one.metadata for one in client.events(Wallet, ID) if hasattr(one.data, "why")},
+            {"timer": {"user": "Zoë 🙂", "tenant": "a=b"}, "schedule": {"user": "cron"}})
+        self.check_sweep()
+
 
 if __name__ == "__main__":
-    subprocess.run(["make", "-s", "--no-print-directory", "-C", HERE + "/../../..", "typescript"], check=True)
-    sys.path.insert(0, os.path.join(os.path.dirname(HERE), "f91d51f"))
-    check = importlib.import_module("check")
-    vars(check).update(HERE=HERE, PARTS={"store": "kept.py", "names": "names.py"})
-    sys.exit(check.main(sys.argv[1:]))
+    kit.main()

@@ -1,12 +1,20 @@
 #!/usr/bin/env python3
-"""Do stores of format 3 open in a later release? As ../f91d51f/check.py: check.py PREFIX [-v] [PART...]"""
-import importlib
+"""Version 0.3.0 wrote format 3, with a journal."""
 import sys
+from pathlib import Path
 
-from first import FIRST, HERE
+sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
+import kit  # noqa: E402
+
+
+class Stores(kit.Case):
+    def test_a_node_that_was_killed_under_load(self) -> None:
+        self.check_store("killed")
+        self.check_goes_on()
+
+    def test_a_cluster(self) -> None:
+        self.check_cluster()
+
 
 if __name__ == "__main__":
-    sys.path.insert(0, FIRST)
-    check = importlib.import_module("check")
-    vars(check).update(HERE=HERE, PARTS={part: "first.py stores.py " + part for part in ("cluster", "killed")})
-    sys.exit(check.main(sys.argv[1:]))
+    kit.main()

@@ -1,3 +1,0 @@
-declare module "node:fs" {
-  export function appendFileSync(path: string, data: string): void;
-}
