@@ -61,7 +61,7 @@ def port_block():
 def free_port():
 	"""A free port below the range of outgoing connections, so that no reconnecting client can sit
 	on it while the node is down. The next port, where a node listens for nodes by default, is
-	free too, and is never returned. tests/compat has fixed ports from 27,000 on."""
+	free too, and is never returned. tests/compat has fixed ports from 27,900 on."""
 	for port in port_block()[1]:
 		with socket.socket() as rpc, socket.socket() as peers:
 			try:
