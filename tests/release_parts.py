@@ -19,7 +19,9 @@ class Part:
 
 EVERYTHING = (".",)
 # These lists name what a part cannot depend on, so that a new file counts until somebody says otherwise.
-NO_MANUAL = (".", ":!*.md", ":!packaging/site", ":!.github", ":!bench/*.py", ":!tests/compat")
+WITH_MANUAL = (".", ":!CHANGELOG.md", ":!CONTRIBUTING.md", ":!ARCHITECTURE.md", ":!docs/benchmarks.md",
+               ":!.github", ":!tests/runner/tiers.txt")
+NO_MANUAL = (*WITH_MANUAL, ":!*.md", ":!packaging/site", ":!bench/*.py", ":!tests/compat")
 NO_JAVA = (":!sdk/java", ":!tests/java", ":!packaging/java.mk")
 ONLY_C = (*NO_MANUAL, *NO_JAVA, ":!docs", ":!bench", ":!sdk/python", ":!sdk/typescript", ":!tests/chaos",
           ":!tests/conformance", ":!tests/integration", ":!tests/interop", ":!tests/packages")
@@ -42,11 +44,11 @@ def seeds(seconds: int) -> str:
 
 PARTS = {
     "simulations": Part(ONLY_C, f"{MAKE} tools", jobs=2, checks={
-        "sim-day": f"{CLUSTERSIM} day 480 -n 1",
+        "sim-day": f"{CLUSTERSIM} day 1440 -n 1",
         "sim-clusters": f"{CLUSTERSIM} {seeds(180)}",
         **{f"sim-{world}": f"{CLUSTERSIM} {world} {seeds(100)}"
            for world in ("sweeps", "disasters", "together", "runs")},
-        "sim-nights": f"{CLUSTERSIM} nights -k -s $(((1 << 40) + $SEED)) -n 20",
+        "sim-nights": f"{CLUSTERSIM} nights -k -s $(((1 << 40) + $SEED)) -n 100",
         "sim-groups": f"build/release/tests/sim/sim {seeds(60)}"}),
     "models": Part(ONLY_C, f"{MAKE} V=asan " + " ".join(f"build/asan/tests/fuzz/{name}" for name in FUZZERS), jobs=2,
                    checks={
@@ -97,13 +99,13 @@ PARTS = {
         "kafka-inlets": f"{KAFKA_CLIENT} {INTEROP}/kafka_inlets.py",
         "kafka-inlet-faults": f"{KAFKA_CLIENT} {INTEROP}/kafka_inlet_faults.py"}),
     # These read or type pages of the manual.
-    "services": Part(EVERYTHING, f"{MAKE} tools typescript", jobs=4, checks={
+    "services": Part(WITH_MANUAL, f"{MAKE} tools typescript", jobs=4, checks={
         "effects": "EFFECTS_LONG=1 python3 tests/integration/effects.py",
         "bucket": "make interop-bucket BUCKET_ROUNDS=3",
         "history": "make interop-history HISTORY='--seconds 60 --seed $SEED'",
         **{name: f"make interop-{name}" for name in ("metrics", "helm", "clients", "oidc", "webhooks")},
         "runbook": "RUNBOOK_ALL=1 python3 tests/integration/runbook.py -k an_effect_that_nobody_sends"}),
-    "sdks": Part(EVERYTHING, f"{MAKE} tools typescript java interop-tools && make install-java sdk", jobs=4,
+    "sdks": Part(WITH_MANUAL, f"{MAKE} tools typescript java interop-tools && make install-java sdk", jobs=4,
                  clones=True, checks={
         "jvm": "make interop-jvm",
         # Both pack sdk/typescript in place.
