@@ -36,6 +36,7 @@
 
 V ?= $(if $(filter t check check-build stress,$(MAKECMDGOALS)),debug,release)
 B := build/$(V)
+FAST_LINKER := $(if $(wildcard /usr/bin/ld.gold),-fuse-ld=gold)
 # Where tests are linked with shared libraries.
 PIC := $(if $(filter release cov,$(V)),,-fPIC)
 .DEFAULT_GOAL := all
@@ -109,7 +110,6 @@ LDFLAGS_release := -pie -Wl,-z,relro,-z,now
 # Of unit tests and fuzzers alike: what guides those costs the tests little, and a second build a lot.
 CFLAGS_asan    := -O1 -DRT_DEBUG -fsanitize=fuzzer-no-link,address,undefined -fno-sanitize-recover=all
 # Many test programs are linked in each of these, which the usual linker takes a minute for.
-FAST_LINKER    := $(if $(wildcard /usr/bin/ld.gold),-fuse-ld=gold)
 LDFLAGS_debug  := $(FAST_LINKER)
 LDFLAGS_asan   := -fuse-ld=lld
 LDFLAGS_tsan   := -fuse-ld=lld
