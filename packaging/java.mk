@@ -15,9 +15,6 @@ JAVA_QUICK := -XX:TieredStopAtLevel=1 -XX:+UseSerialGC
 JAVA_MVN  = MAVEN_OPTS="$(JAVA_QUICK) $$MAVEN_OPTS" $(MVN) -B -q -f $(JAVA_SDK)
 JAVA_SOURCES := $(shell find $(JAVA_SDK) -name target -prune -o -type f -print 2>/dev/null)
 JAVAC         = javac $(JAVA_QUICK:%=-J%) -cp '$(JAVA_OUT)/lib/*' -processor io.troupe.processor.TroupeProcessor -d $(@D)
-JAVA_COLLECT  = rm -rf $(JAVA_OUT)/lib && mkdir -p $(JAVA_OUT) && \
-  cp -r $(JAVA_SDK)/troupe-testing/target/dependency $(JAVA_OUT)/lib && \
-  cp $(JAVA_SDK)/troupe-testing/target/troupe-testing-$(VERSION).jar $(JAVA_OUT)/lib/troupe-testing.jar && touch $(JAVA_OUT)/lib.ok
 
 .PHONY: java install-java test-java conformance-java chaos-workers-java chaos-everything-java
 java: $(JAVA_OUT)/examples/Account.class $(JAVA_OUT)/marked/EverythingApp.class $(JAVA_OUT)/unmarked/EverythingApp.class
@@ -25,16 +22,18 @@ java: $(JAVA_OUT)/examples/Account.class $(JAVA_OUT)/marked/EverythingApp.class 
 $(JAVA_OUT)/lib.ok: $(JAVA_SOURCES)
 	$(call say,MVN)
 	$(Q)$(JAVA_MVN) -Dmaven.test.skip package
-	$(Q)$(JAVA_COLLECT)
+	$(Q)rm -rf $(@D)/lib && mkdir -p $(@D) && cp -r $(JAVA_SDK)/troupe-testing/target/dependency $(@D)/lib
+	$(Q)cp $(JAVA_SDK)/troupe-testing/target/troupe-testing-$(VERSION).jar $(@D)/lib/troupe-testing.jar
+	@touch $@
 
 install-java: $(JAVA_OUT)/lib.ok
 	$(Q)$(MAKE) --no-print-directory V=release all
 	$(Q)python3 -B packaging/dist/maven.py $(VERSION) build/release/cmd/trouped/trouped "$(MAVEN_REPOSITORY)"
 
+# It writes no jar, so programs that use build/java can run meanwhile.
 test-java:
 	$(Q)$(MAKE) --no-print-directory V=release all
-	$(Q)python3 -B tests/java/run.py env $(JAVA_MVN) package checkstyle:check
-	$(Q)$(JAVA_COLLECT)
+	$(Q)python3 -B tests/java/run.py env $(JAVA_MVN) test checkstyle:check
 
 $(JAVA_OUT)/examples/Account.class: $(JAVA_OUT)/lib.ok
 	$(call say,JAVAC)

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""One sequence of tests/chaos/everything.py --java. Needs `make test-java` or `make java`."""
+"""One sequence of tests/chaos/everything.py --java."""
 import subprocess
 import sys
 import unittest
