@@ -101,7 +101,11 @@ class Terminal(unittest.TestCase):
         def beside(line: str) -> subprocess.CompletedProcess[str]:
             return box.attempt("bash", "-c", ". /root/env && " + line)
 
-        until("the worker has connected", lambda: "counter" in beside("troupe types").stdout)
+        try:
+            until("the worker has connected", lambda: "counter" in beside("troupe types").stdout)
+        except AssertionError as error:
+            error.add_note(box.said())
+            raise
         done = beside(send)
         self.assertIn('"ok":true', done.stdout, done.stderr + box.said())
         self.assert_nothing_deprecated(dev, done.stderr + box.said())
@@ -177,4 +181,7 @@ class Java(Terminal):
         # Without the archive's node, the tests have to use the artifact's.
         output = super().type(f"node=$(command -v trouped) && mv $node ~/hidden && {line} && mv ~/hidden $node")
         self.assertIn("Tests run: 2, Failures: 0", output)
+        # `troupe dev` will run in a network of its own, where it cannot download the plugin that it calls.
+        goal, = re.findall(r"\S+:build-classpath", Path(ROOT, "cmd/troupe/dev/jvm.sh").read_text())
+        super().type("mvn --batch-mode " + goal)
         return output
