@@ -19,15 +19,18 @@ need() {
 	if printf '%s\n' "$version" "${found:-0}" | sort -C -V; then
 		return
 	fi
+	lack="deps: this target needs $package $version, and the PATH has ${found:-none}."
 	if ! command -v micromamba > /dev/null; then
-		echo "deps: this target needs $package $version, and the PATH has ${found:-none}." \
-			"Install that, or install micromamba, with which make gets it from conda-forge" >&2
+		echo "$lack Install that, or install micromamba, with which make gets it from conda-forge" >&2
 		exit 1
 	fi
 	echo "deps: installing $package $version into build/runtimes"
 	action=create
 	[ ! -d "$prefix/conda-meta" ] || action=install
-	micromamba $action -q -y -p "$prefix" --override-channels -c conda-forge "$package=$version"
+	if ! micromamba $action -q -y -p "$prefix" --override-channels -c conda-forge "$package=$version"; then
+		echo "$lack Install that; micromamba could not get it from conda-forge" >&2
+		exit 1
+	fi
 	hash -r
 }
 
