@@ -358,13 +358,16 @@ static void writes_designators_as_people_do(void **state)
 	char text_of[FLIGHT_DESIGNATOR];
 	struct flight_leg leg = {.departure = 16438 * 1440 + 120,
 		.number = 326,
-		.from = "HNL",
+		.from = {'H', 'N', 'L'},
 		.carrier = "HA",
 		.origin = -1};
 	flight_designator(&leg, text_of);
 	assert_string_equal(text_of, "HA326/HNL/2015-01-02");
-	leg = (struct flight_leg){
-		.number = 9999, .from = "FRA", .carrier = "ABC", .suffix = 'Z', .departure = -1};
+	leg = (struct flight_leg){.number = 9999,
+		.from = {'F', 'R', 'A'},
+		.carrier = {'A', 'B', 'C'},
+		.suffix = 'Z',
+		.departure = -1};
 	flight_designator(&leg, text_of);
 	assert_string_equal(text_of, "ABC9999Z/FRA/1969-12-31");
 }
