@@ -48,7 +48,7 @@ space := $() $()
 hash  := \#
 
 # Each release raises the minor version; tests/lint/versions.py lists the other places that name it.
-VERSION := 0.24.0
+VERSION := 0.25.0
 PREFIX ?= /usr/local
 DESTDIR ?=
 # packaging/runtimes.sh fills these directories.

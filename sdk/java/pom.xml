@@ -3,7 +3,7 @@
   <modelVersion>4.0.0</modelVersion>
   <groupId>io.troupe</groupId>
   <artifactId>troupe-parent</artifactId>
-  <version>0.24.0</version>
+  <version>0.25.0</version>
   <packaging>pom</packaging>
   <description>Event-sourced aggregates, sagas and projections for Troupe on the JVM.</description>
   <licenses>

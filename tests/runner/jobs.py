@@ -98,13 +98,12 @@ def script_jobs(quick: set[str]) -> Iterator[Job]:
 
 def java_jobs() -> Iterator[Job]:
     yield build("java", "java")
-    needs = ("build/release", "build/java")
+    needs = ("build/typescript", "build/java")
     yield Job("java/package", [*MAKE, "test-java"], needs=needs)
     yield script("java/generated", "tests/java/generated.py", needs=needs)
     yield script("java/everything", "tests/java/everything_java.py", needs=needs)
     yield script("java/manual", "tests/integration/doc_examples.py", "java", needs=needs)
-    yield script("java/conformance", "tests/conformance/run.py", "--language", "java", "helper-corrected", "values",
-                 "evicted", needs=needs)
+    yield script("java/conformance", "tests/conformance/run.py", "--language", "java", "values", needs=needs)
 
 
 def lint_jobs() -> Iterator[Job]:

@@ -4,7 +4,7 @@
   <parent>
     <groupId>io.troupe</groupId>
     <artifactId>troupe-parent</artifactId>
-    <version>0.24.0</version>
+    <version>0.25.0</version>
   </parent>
   <artifactId>troupe-spring-boot-starter</artifactId>
   <description>Runs a client and a worker in a Spring Boot application.</description>

@@ -4,7 +4,7 @@
   <parent>
     <groupId>io.troupe</groupId>
     <artifactId>troupe-parent</artifactId>
-    <version>0.24.0</version>
+    <version>0.25.0</version>
   </parent>
   <artifactId>troupe-testing</artifactId>
   <description>The test kits, and a JUnit extension that starts a real node.</description>

@@ -4,7 +4,7 @@
   <parent>
     <groupId>io.troupe</groupId>
     <artifactId>troupe-parent</artifactId>
-    <version>0.24.0</version>
+    <version>0.25.0</version>
   </parent>
   <artifactId>troupe</artifactId>
   <description>The client and the worker.</description>

@@ -6,7 +6,7 @@
   <version>1</version>
 
   <properties>
-    <troupe.version>0.24.0</troupe.version>
+    <troupe.version>0.25.0</troupe.version>
     <kotlin.version>2.5.0</kotlin.version>
     <kotlin.compiler.jvmTarget>25</kotlin.compiler.jvmTarget>
     <kotlin.compiler.daemon>false</kotlin.compiler.daemon>

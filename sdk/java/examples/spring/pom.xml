@@ -13,7 +13,7 @@
 
   <properties>
     <java.version>25</java.version>
-    <troupe.version>0.24.0</troupe.version>
+    <troupe.version>0.25.0</troupe.version>
   </properties>
 
   <dependencies>

@@ -8,7 +8,7 @@
   <properties>
     <maven.compiler.release>25</maven.compiler.release>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
-    <troupe.version>0.24.0</troupe.version>
+    <troupe.version>0.25.0</troupe.version>
   </properties>
 
   <dependencies>
