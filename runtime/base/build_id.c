@@ -39,7 +39,8 @@ static uint64_t build_of_file(const char *path)
 	if (file == NULL) {
 		return 0;
 	}
-	for (size_t size; (size = fread(block, 1, sizeof(block), file)) > 0;) {
+	for (size_t size; !feof(file) && !ferror(file) &&
+			  (size = fread(block, 1, sizeof(block), file)) > 0;) {
 		build = rt_hash_mix(build) + rt_hash(block, size);
 	}
 	(void)fclose(file);

@@ -218,7 +218,7 @@ static void completion_offer_value(
 		c->files |= strncmp(at, "FILE", 4) == 0 || strncmp(at, "DIR", 3) == 0;
 		at += size + (at[size] == '|');
 	}
-	if (row->command != NULL) {
+	if (row->name != NULL && row->command != NULL) {
 		completion_offer_listed(c, row, type != NULL ? type : "");
 	}
 }
