@@ -85,7 +85,7 @@ DOC_FILES   := LICENSE $(wildcard docs/*.png docs/*.svg)
 SHOP_FILES  := $(filter-out %.pb-c.c %.pb-c.h,$(wildcard docs/shop/*.html \
 	$(addprefix docs/shop/*/,Makefile *.c *.h *.proto *.py *.ts *.json *.java)))
 DOC_TREES   := cmd/examples/account/account.c $(patsubst docs/%,%,\
-	$(wildcard docs/tutorial/* docs/code/*/*.* docs/pekko/*.* docs/together/*.py docs/subscriptions/search.* docs/recipes/*/*.py docs/recipes/*/*.ts docs/examples/*/* docs/*/*.svg docs/*/*.png) $(SHOP_FILES))
+	$(wildcard docs/tutorial/* docs/code/*/*.* docs/pekko/*.* docs/together/*.py docs/subscriptions/search.* docs/recipes/*/*.py docs/recipes/*/*.ts docs/examples/*/*.* docs/examples/*/*/*.* docs/*/*.svg docs/*/*.png) $(SHOP_FILES))
 INSTALL     := install
 FILLED      := sed -e 's|@PREFIX@|$(PREFIX)|g' -e 's|@VERSION@|$(VERSION)|g'
 
