@@ -147,7 +147,12 @@ def parcels(path, is_told=True):
         db.executemany("UPDATE parcels SET address = ? WHERE id = ? AND seq = ?",
                        [(" ".join(notice.data.subjects), notice.id, seq) for seq in notice.data.seqs])
 
-    @projection(Order, connect=lambda: sqlite3.connect(path), reset="DROP TABLE parcels", on_error="park",
+    def connect() -> sqlite3.Connection:
+        db = sqlite3.connect(path)
+        db.execute("PRAGMA secure_delete = OFF")  # This is SQLite's default, though not in Debian's build.
+        return db
+
+    @projection(Order, connect=connect, reset="DROP TABLE parcels", on_error="park",
                 setup="CREATE TABLE parcels (id TEXT, seq INT, address TEXT)", tag="orders",
                 name="parcels" if is_told else "hoard", changed=changed if is_told else None)
     def rows(event: Stored[Placed], db) -> None:

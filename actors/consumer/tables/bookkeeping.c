@@ -25,7 +25,10 @@
 #define POSITION                                                                                  \
 	"CASE WHEN " IS_FENCED " THEN coalesce('f2.' || nullif(substr(replace(replace(position, " \
 	"'f1.0-000000', 'f1.'), '-000000', ''), 4), ''), '') ELSE position END"
-#define VERSION "CASE WHEN " IS_FENCED " THEN 0 ELSE {version_column} END"
+/* Most builds of SQLite leave deleted values in the file's free space, where they would outlive an
+ * erasure. The setting belongs to a connection, which the package may have opened again. */
+#define OVERWRITE_DELETED "PRAGMA secure_delete = ON"
+#define VERSION           "CASE WHEN " IS_FENCED " THEN 0 ELSE {version_column} END"
 
 /* Returns the statement that takes a lock. In PostgreSQL it waits as long as the holder keeps running
  * statements, and otherwise fails with the error `condition`, naming the holder. The server hides the
@@ -221,6 +224,9 @@ void ac_change_begin(struct ac_task *task)
 {
 	ac_json_put(task->script, "writes", json_true());
 	AC_STEP(task, PLAIN, "{1}", ac_bookkeeping_lock(task, "{name}"));
+	if (task->dialect == &ac_dialect_sqlite) {
+		AC_STEP(task, PLAIN, OVERWRITE_DELETED);
+	}
 	AC_STEP(task, MOVED,
 		"SELECT 'other workers keep changing its state' WHERE coalesce((SELECT "
 		"CAST(" VERSION " AS TEXT) FROM troupe_positions" MINE
@@ -259,6 +265,9 @@ static void bookkeeping_add_opening(struct ac_task *task, const char *list, cons
 {
 	if (lock != NULL) {
 		AC_STEP_IN(task, list, PLAIN, "{1}", lock);
+	}
+	if (lock != NULL && task->dialect == &ac_dialect_sqlite) {
+		AC_STEP_IN(task, list, PLAIN, OVERWRITE_DELETED);
 	}
 	AC_STEP_IN(task, list, FAILED,
 		"SELECT 'the function committed the transaction, which it must not do, so events "
