@@ -37,7 +37,7 @@ def certificates(folder: str) -> tuple[str, str, str]:
         subprocess.run(["openssl", "req", "-x509", "-noenc", "-subj", "/CN=" + name, "-keyout", name + ".key",
                         "-out", name + ".pem", *words], cwd=folder, check=True, capture_output=True)
 
-    make("ca", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256")
+    make("ca", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-addext", "keyUsage=critical,keyCertSign")
     make("node", "-newkey", "rsa:2048", "-CA", "ca.pem", "-CAkey", "ca.key", "-addext", "basicConstraints=CA:FALSE",
          "-addext", "subjectAltName=IP:127.0.0.1")
     return f"{folder}/node.pem", f"{folder}/node.key", f"{folder}/ca.pem"

@@ -30,8 +30,8 @@ class Bootstrap(SafeCluster):
 
     def new_ca(self):
         subprocess.run("openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 7300 "
-                       "-subj /CN=troupe -keyout ca.key -out ca.crt".split(), cwd=self.secrets, check=True,
-                       capture_output=True)
+                       "-subj /CN=troupe -addext keyUsage=critical,keyCertSign -keyout ca.key -out ca.crt".split(),
+                       cwd=self.secrets, check=True, capture_output=True)
 
     def start(self, *nodes):
         for node in nodes:
