@@ -75,7 +75,7 @@ interop-bucket:
 interop-oidc:
 	$(Q)$(MAKE) --no-print-directory V=release all typescript
 	$(Q)mkdir -p $(INTEROP)/oidc && cd $(INTEROP)/oidc && echo '{}' > package.json && \
-	  npm install --silent --no-audit --no-fund --ignore-scripts oidc-provider@9.17.0
+	  npm install --silent --no-audit --no-fund --ignore-scripts oidc-provider@9.18.0
 	$(Q)$(PYTHON) tests/interop/oidc.py
 
 # The chart at a real API server. KUBERNETES=prefix has helm, kubectl, kube-apiserver and etcd in its bin.
@@ -122,7 +122,7 @@ interop-kafka-tools:
 	$(Q)[ -f $(NEWER_LIBRDKAFKA)/librdkafka.so.1 ] || { \
 	  $(INTEROP)/venv/bin/pip install --quiet --disable-pip-version-check --no-deps --upgrade --only-binary :all: \
 	    --python-version "$$($(PYTHON) -c 'import platform; print(platform.python_version())')" \
-	    --target $(INTEROP)/kafka/newer confluent-kafka==2.16.2 && \
+	    --target $(INTEROP)/kafka/newer confluent-kafka==2.17.0 && \
 	  cd $(NEWER_LIBRDKAFKA) && ln -s librdkafka-*.so.1 librdkafka.so.1; }
 interop-kafka: interop-kafka-tools
 	$(Q)NEWER_LIBRDKAFKA=$(NEWER_LIBRDKAFKA) $(PYTHON) tests/interop/kafka_outlets.py

@@ -27,8 +27,8 @@ from words import wrong_words  # noqa: E402
 PAGES = ["README.md", "ARCHITECTURE.md", "CONTRIBUTING.md"]
 PAGES += sorted(glob.glob("docs/**/*.md", root_dir=ROOT, recursive=True))
 # What takes minutes, or changes the machine.
-NOT_RUN = re.compile(r"make (t|fmt|test|bench|chaos|spin|sim|explore|mutants|fuzz|check|lint|interop\S*)\b|python3 bench/|"
-                     r"make (-j\d+ )?campaign-build|build/campaign/|(sudo|apt-get|docker|kubectl|nginx)\b")
+NOT_RUN = re.compile(r"make (t|fmt|test|bench|chaos|spin|sim|explore|mutants|fuzz|(release-)?check|lint|interop\S*)\b|"
+                     r"python3 bench/|make (-j\d+ )?campaign-build|build/campaign/|(sudo|apt-get|docker|kubectl|nginx)\b")
 # Their commands need packages, a running shop or three machines: tests/interop and other tests here type them.
 TYPED_ELSEWHERE = {"docs/security.md", "docs/quickstart.md", "docs/tutorial.md", "docs/shop.md"}
 MAKE_RUN = "trouped --data run/data --roles write,view"
@@ -131,7 +131,7 @@ class Manuals(unittest.TestCase):
     def test_the_quickstart_and_the_tutorial_in_python(self):
         """With the package of this tree. tests/interop installs the packages, also for TypeScript."""
         reader = self.reader()
-        path = ":".join([os.path.dirname(trouped()), os.path.dirname(troupe()), "/usr/bin"])
+        path = ":".join([os.path.dirname(trouped()), os.path.dirname(troupe()), os.path.dirname(sys.executable)])
         reader.type(f"export PATH={shlex.quote(path)}:$PATH PYTHONPATH={shlex.quote(ROOT)}/sdk/python "
                     "PYTEST_PLUGINS=troupe_pytest PYTHONDONTWRITEBYTECODE=1; pytest() { python3 -m pytest; }")
         left_out = "^python3 -m venv .*|^pip .*"
