@@ -72,7 +72,7 @@ class Carts(unittest.TestCase):
         self.assertTrue(COMMANDS / 4 < int(accepted) < COMMANDS * 3 / 4, accepted)
 
         (events,), (move,) = ([text for kind, text, _ in BLOCKS if kind == one] for one in ("python", "text"))
-        self.shell("python3 -m pip install --quiet --disable-pip-version-check --target packages cbor2==5.6.5")
+        self.shell("python3 -m pip install --quiet --disable-pip-version-check --target packages cbor2==6.4.1")
         Path(self.folder, "export.sql").write_text(recipe("sql", "event_journal"))
         Path(self.folder, "convert.py").write_text(re.sub(r"(?s)EVENTS = .*?\n}\n", events, recipe("python", "cbor2")))
         theirs = histories(self.shell(move.rpartition("|")[0]))

@@ -69,7 +69,7 @@ class PekkosJournal(unittest.TestCase):
         server = self.start_pekko(folder)
         target = self.enterContext(node.Node())
         subprocess.run([sys.executable, "-m", "pip", "install", "--quiet", "--disable-pip-version-check", "--target",
-                        folder + "/packages", "cbor2==5.6.5"], check=True)
+                        folder + "/packages", "cbor2==6.4.1"], check=True)
         shutil.copy(ROOT / "docs/examples/import/pekko.sql", folder + "/export.sql")
         shutil.copy(ROOT / "docs/examples/import/convert.py", folder)
         environment = {**os.environ, "PYTHONPATH": folder + "/packages", "TROUPE_URL": target.url,
