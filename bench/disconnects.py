@@ -181,8 +181,8 @@ def alone(node: Node, seqs: list[int], args: argparse.Namespace) -> list[float]:
 
 def crowded(node: Node, seqs: list[int], args: argparse.Namespace) -> tuple[list[float], dict[str, int]]:
     mine, theirs = multiprocessing.Pipe()
-    breakers = multiprocessing.Process(target=break_off, daemon=True,
-                                       args=(node.port, args.clients - len(seqs), args.breaks, theirs))
+    breakers = multiprocessing.get_context("fork").Process(
+        target=break_off, daemon=True, args=(node.port, args.clients - len(seqs), args.breaks, theirs))
     breakers.start()
     theirs.close()
     socks = [connect(node.port, number) for number in range(len(seqs))]

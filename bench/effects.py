@@ -126,8 +126,8 @@ def main() -> int:
             nodes.append(Node(os.path.join(folder, name), "--effects-allow", "127.0.0.1:*"))
             stack.callback(nodes[-1].close)
         pipe, theirs = multiprocessing.Pipe()
-        bad = multiprocessing.Process(target=be_bad,
-                                      args=(nodes[1].port, options.bad_rate, options.down_seconds, theirs))
+        bad = multiprocessing.get_context("fork").Process(
+            target=be_bad, args=(nodes[1].port, options.bad_rate, options.down_seconds, theirs))
         bad.start()
         theirs.close()
         stack.callback(bad.kill)

@@ -200,7 +200,8 @@ def endure(cluster: Secured, caller: Caller, siege: Siege, seconds: float) -> li
     """Prints a row; returns what is wrong."""
     pid = cluster.pids()[0]
     mine, theirs = multiprocessing.Pipe()
-    strangers = multiprocessing.Process(target=guess if siege.kind == "guesses" else knock, args=(siege, theirs))
+    strangers = multiprocessing.get_context("fork").Process(
+        target=guess if siege.kind == "guesses" else knock, args=(siege, theirs))
     old, new, before, most = [], [], megabytes(pid), 0
     strangers.start()
     theirs.close()

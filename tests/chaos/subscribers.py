@@ -74,8 +74,8 @@ def follow(source, nodes, seed, restless, ended, path):
 class Subscriber:
 	def __init__(self, name, source, nodes, seed, restless, path):
 		self.name, self.source, self.path = name, source, path
-		self.ended = multiprocessing.Event()
-		self.process = multiprocessing.Process(
+		self.ended = multiprocessing.get_context("fork").Event()
+		self.process = multiprocessing.get_context("fork").Process(
 			target=follow, args=(source, nodes, seed, restless, self.ended, path), daemon=True)
 		self.process.start()
 

@@ -13,6 +13,7 @@ Each cluster lasts ten rounds, and `--jobs` of them run at a time.
 import argparse
 import collections
 import functools
+import multiprocessing
 import os
 import random
 import sys
@@ -201,7 +202,7 @@ def main() -> int:
     seed = rig.seed_of(got.seed)
     total, begin = Report(), time.monotonic()
     print(f"workers: seed {seed}", flush=True)
-    with ProcessPoolExecutor(got.jobs) as pool:
+    with ProcessPoolExecutor(got.jobs, multiprocessing.get_context("fork")) as pool:
         for report in pool.map(functools.partial(play_cluster, got, seed), range(0, got.rounds, ROUNDS_A_CLUSTER)):
             total.merge(report)
     total.show(time.monotonic() - begin, total.network)

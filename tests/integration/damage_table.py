@@ -597,7 +597,7 @@ def run(*classes):
 
 if __name__ == "__main__":
     if ALL:  # Side by side, because they mostly wait.
-        with multiprocessing.Pool(4, maxtasksperchild=1) as pool:
+        with multiprocessing.get_context("fork").Pool(4, maxtasksperchild=1) as pool:
             results = pool.map(run, ("Leader", "Follower", "LeaderErasures", "FollowerErasures"), 1)
     else:
         results = [run()]
