@@ -49,7 +49,7 @@ def arguments() -> argparse.Namespace:
     parser.add_argument("--language", action="append", metavar="NAME|DIR", help="repeat for more (default: not java)")
     parser.add_argument("--release", type=Path, default=TREE, metavar="TREE",
                         help="the built checkout or the installation to test (default: this one)")
-    parser.add_argument("--short", action="store_true", help="leave out some protocol rows, as CI does")
+    parser.add_argument("--short", action="store_true", help="leave out the slow protocol rows")
     parser.add_argument("--jobs", type=int, default=6 * (os.cpu_count() or 2), help="rows at once (default: 6 a core)")
     parser.add_argument("--seconds", type=float, default=60, help="to wait for anything (default: 60)")
     parser.add_argument("--seed", type=int, default=random.randrange(10**6), help="of the amounts and the sample")

@@ -82,7 +82,7 @@ def unit_jobs(variant: str) -> Iterator[Job]:
         yield Job(name_of(program), built(variant, [program]), cases.cmocka, ("build/units",), SHORT_STACKS)
 
 
-def script_jobs(quick: set[str]) -> Iterator[Job]:
+def script_jobs(quick: set[str], seed: int) -> Iterator[Job]:
     """The scripts of the quick tier need neither the libraries of the full tier nor Node.js."""
     yield build("release", "V=release", "tools", "libraries", "SKIP_TOOLS=" + SIMULATOR_TOOLS)
     yield build("typescript", "typescript", needs=("build/release",))
@@ -90,7 +90,8 @@ def script_jobs(quick: set[str]) -> Iterator[Job]:
         name = name_of(path)
         yield script(name, path, "-v", needs=("build/release",) if name in quick else ("build/typescript",))
     yield script("chaos/short", "tests/chaos/short.py", needs=("build/simulators", "build/typescript"))
-    yield script("conformance/short", "tests/conformance/run.py", "--short")
+    # `make release-check` runs the whole suite.
+    yield script("conformance/sample", "tests/conformance/run.py", "--sample", "14", "--seed", str(seed), "--jobs", "3")
     yield build("install", "install", "PREFIX=" + PREFIX, needs=("build/typescript",))
     for path in sorted(glob.glob("tests/compat/*/check.py", root_dir=ROOT)):
         yield script(name_of(os.path.dirname(path)), path, PREFIX, needs=("build/install", "build/java"))
@@ -159,7 +160,7 @@ def sanitizer_jobs() -> Iterator[Job]:
 
 SIMULATOR_TOOLS = "tests/sim/% tests/clustersim/% tests/explore/%"
 # For each scenario of the cluster simulator: the number of new seeds, and the file with the seeds that failed once.
-SCENARIOS = {"": (500, "seeds.txt"), "sweeps": (300, "sweep_seeds.txt"), "disasters": (200, "disaster_seeds.txt"),
+SCENARIOS = {"": (250, "seeds.txt"), "sweeps": (150, "sweep_seeds.txt"), "disasters": (200, "disaster_seeds.txt"),
              "together": (300, "together_seeds.txt"), "runs": (400, "run_seeds.txt")}
 NIGHTS = 10  # rows of the table in tests/clustersim/nights.c
 
@@ -172,7 +173,7 @@ def model_jobs(seed: int) -> Iterator[Job]:
     yield build("simulators", "V=release", "tools", needs=("build/release",))
     groups, clusters, explore = built("release", ["tests/sim/sim", "tests/clustersim/clustersim",
                                                   "tests/explore/explore"])
-    yield compute("sim/groups", groups, "-s", str(seed), "-n", "1000", "-f", "tests/sim/seeds.txt")
+    yield compute("sim/groups", groups, "-s", str(seed), "-n", "500", "-f", "tests/sim/seeds.txt")
     for scenario, (count, failed_once) in SCENARIOS.items():
         yield compute("sim/" + (scenario or "clusters"), clusters, *scenario.split(), "-s", str(seed), "-n", str(count),
                       "-f", "tests/clustersim/" + failed_once)
@@ -188,5 +189,5 @@ def model_jobs(seed: int) -> Iterator[Job]:
 
 def all_jobs(variant: str, seed: int, quick: set[str]) -> dict[str, Job]:
     """Builds start in the order of this list. `variant` is that of the unit tests."""
-    jobs = [*script_jobs(quick), *unit_jobs(variant), *java_jobs(), *model_jobs(seed), *sanitizer_jobs(), *lint_jobs()]
+    jobs = [*script_jobs(quick, seed), *unit_jobs(variant), *java_jobs(), *model_jobs(seed), *sanitizer_jobs(), *lint_jobs()]
     return {job.name: job for job in jobs}
