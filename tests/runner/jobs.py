@@ -189,5 +189,6 @@ def model_jobs(seed: int) -> Iterator[Job]:
 
 def all_jobs(variant: str, seed: int, quick: set[str]) -> dict[str, Job]:
     """Builds start in the order of this list. `variant` is that of the unit tests."""
-    jobs = [*script_jobs(quick, seed), *unit_jobs(variant), *java_jobs(), *model_jobs(seed), *sanitizer_jobs(), *lint_jobs()]
+    jobs = [*script_jobs(quick, seed), *unit_jobs(variant), *java_jobs(), *model_jobs(seed), *sanitizer_jobs(),
+            *lint_jobs()]
     return {job.name: job for job in jobs}
