@@ -60,5 +60,7 @@ def build_wheel(wheel_directory: str, config_settings: Any = None, metadata_dire
 
 def __getattr__(name: str) -> Any:
     """Returns the hook of setuptools. The import is late because `make dist` needs add_native alone."""
+    if name.startswith("_"):  # An import asks for __path__.
+        raise AttributeError(name)
     from setuptools import build_meta
     return getattr(build_meta, name)
