@@ -92,10 +92,12 @@ PARTS = {
         "conformance-all": "make conformance CONFORMANCE='--seed $SEED'",
         "conformance-java": "make conformance-java CONFORMANCE='--sample 10 --seed $SEED'"}),
     "kafka": Part(REAL_NODES + NO_JAVA, f"{MAKE} interop-kafka-tools", jobs=4, checks={
+        "kafka-three-brokers": f"{KAFKA} {INTEROP}/kafka_faults.py ManyOutlets -k three_brokers",
+        "kafka-broker-and-node": f"{KAFKA} {INTEROP}/kafka_faults.py ManyOutlets -k with_the_only_broker",
+        "kafka-one-broker": f"{KAFKA} {INTEROP}/kafka_faults.py ManyOutlets -k only_broker_crashes",
         "kafka-outlets": f"{KAFKA} {INTEROP}/kafka_outlets.py",
         "kafka-timeouts": f"{KAFKA} {INTEROP}/kafka_faults.py Timeouts Markers",
         "kafka-faults": f"{KAFKA} {INTEROP}/kafka_faults.py Faults Outage Checker",
-        "kafka-many": f"{KAFKA} {INTEROP}/kafka_faults.py ManyOutlets",
         "kafka-inlets": f"{KAFKA_CLIENT} {INTEROP}/kafka_inlets.py",
         "kafka-inlet-faults": f"{KAFKA_CLIENT} {INTEROP}/kafka_inlet_faults.py"}),
     # These read or type pages of the manual.

@@ -276,10 +276,10 @@ class ManyOutlets(unittest.TestCase):
             running.kill()
         result(load(self, node.url, 50, 0.1))
         for name in names:
-            def defects_so_far():
-                return defects(digests(feed(troupe(), node.url)), brokers[0].read(name))
-            until(self, lambda: "lost" not in defects_so_far(), 120)
-            self.assertEqual(defects_so_far(), {}, name)
+            def defects_once_complete():
+                found = defects(digests(feed(troupe(), node.url)), brokers[0].read(name))
+                return "lost" not in found and [found]
+            self.assertEqual(until(self, defects_once_complete, 120), [{}], name)
         return said[-1], run_troupe("outlet", "status", names[-1], url=node.url).out
 
     def test_the_only_broker_crashes(self):
