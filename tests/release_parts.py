@@ -122,8 +122,8 @@ PARTS = {
         "sp": "make interop-sp"}),
     **{f"long-{part}": Part(EVERYTHING, f"{MAKE} tools typescript", {
         f"long-{part}": f"python3 tests/run.py --tier long --part {part}/2"}) for part in (1, 2)},
-    "downloads": Part(EVERYTHING, "", {"downloads": f"{MAKE} test-dist"}),
-    "packages": Part(EVERYTHING, "", {"packages": f"{MAKE} test-packages"}),
+    "downloads": Part(EVERYTHING, f"{MAKE} dist", {"downloads": f"{MAKE} test-dist"}),
+    "packages": Part(EVERYTHING, f"{MAKE} all libraries", {"packages": f"{MAKE} test-packages"}),
     "first-run": Part(EVERYTHING, "sh packaging/deps.sh packages", clones=True, checks={
         "first-run": "python3 tests/packages/first_run.py"}),
 }
