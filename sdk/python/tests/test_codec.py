@@ -12,10 +12,11 @@ from typing import Annotated, Any, Literal, NewType, Optional, Union
 from unittest import mock
 from uuid import UUID
 
-from troupe import Invalid, Position
+from troupe import Aggregate, Invalid, Position, command, event
 from troupe import _wire as wire
 from troupe._codec import Schema
 from troupe._link import addresses
+from troupe._model import model_of
 from troupe._results import text_of
 
 Sku = NewType("Sku", str)
@@ -84,6 +85,23 @@ class Json(unittest.TestCase):
                     CODEC.decode(f'{{"{name}":{text}}}'.encode())
         with self.assertRaisesRegex(Invalid, r"^field parts\[1\].sku: expected text, found 7$"):
             CODEC.decode(b'{"parts":[{},{"sku":7}]}')
+
+    def test_a_stored_number_that_only_java_can_hold_is_read_as_the_nearest_float(self) -> None:
+        @event(version=2, upcast={1: lambda fields: fields})
+        @dataclass
+        class Put:
+            other: Any
+            money: Decimal
+
+        class Box(Aggregate):
+            @command
+            def put(self) -> Put: ...
+
+        for version in (1, 2):
+            found = model_of(Box).by_class[Put].decode(
+                version, b'{"other":{"a":[0.1234567890123456789012345,1e-400]},"money":0.10000000000000000001}')
+            self.assertEqual(repr(found.other), "{'a': [0.12345678901234568, 0.0]}")
+            self.assertEqual(found.money, Decimal("0.10000000000000000001"))
 
     def test_what_would_come_back_otherwise_is_not_written(self) -> None:
         for name, value in {"n": 2.5, "x": float("nan"), "time": datetime(2030, 1, 1), "date": FULL.time,

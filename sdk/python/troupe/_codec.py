@@ -19,7 +19,7 @@ from . import _unrolled as unrolled
 from ._custom import IN_USE, REGISTERED
 from ._digest import VOLATILE
 from ._errors import Invalid
-from ._scalars import FORMATS, SCALARS, Read, Write, dumps, expected, loads, quote, read_stored_time
+from ._scalars import FORMATS, SCALARS, Read, Write, dumps, expected, loads, plain_stored, quote, read_stored_time
 
 _LISTS = {list: list, abc.Sequence: list, tuple: tuple, set: set, frozenset: frozenset}
 _INSTEAD: dict[Any, str] = {
@@ -360,6 +360,8 @@ class Schema:
             name, read, write = SCALARS[hint]
             if FORMATS.get(hint) == "date-time" and not self.strict:
                 read = read_stored_time
+            elif name == "any" and not self.strict:
+                read = plain_stored
             format = {"format": FORMATS[hint]} if hint in FORMATS else {}
             return Codec(read, write, {"type": name, **format}, name if name == "any" else hint.__name__)
         if hint not in self._made:

@@ -13,7 +13,7 @@ from ._aggregate import Command, Query
 from ._codec import Codec, _dict, _list, _nullable
 from ._errors import Invalid, Unreadable
 from ._model import MODELS, EventOptions, EventType, Model
-from ._scalars import FORMATS, SCALARS, dumps, expected, loads, plain, quote
+from ._scalars import FORMATS, SCALARS, dumps, expected, loads, plain, plain_stored, quote
 
 Json = dict[str, Any]
 OMITTED: Any = type("Omitted", (), {"__repr__": lambda self: "OMITTED"})()
@@ -166,7 +166,7 @@ class Declaration:
     def _record(self, name: str, cls: Any, strict: bool) -> Codec:
         """Returns the codec of a class or, without one, of a call's arguments. Only `strict` rejects unknown fields."""
         if name not in self._messages:  # The message may be any object.
-            return _codec(lambda value: cls(plain(value)), lambda value: dumps(value.fields if cls else value))
+            return _codec(lambda value: cls(plain_stored(value)), lambda value: dumps(value.fields if cls else value))
         fields = _ordered(self._messages[name])
         keys = [field.get("name", "") for field in fields]
         attributes = [one.name for one in dataclasses.fields(cls)] if cls else keys
@@ -233,5 +233,7 @@ class Declaration:
             return _constants(self._enums[name])
         if name == "uint64":
             return _codec(_read_uint64, _write_uint64)
+        if name == "any" and not strict:
+            return _codec(plain_stored, dumps)
         formatted = [hint for hint, format in FORMATS.items() if name == "string" and format == field.get("format")]
         return _scalar(formatted[0] if formatted else _HINTS.get(name, int))

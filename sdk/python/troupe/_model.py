@@ -22,7 +22,7 @@ from ._errors import Invalid, Unreadable
 from ._guard import Watch
 from ._personal import marks_of
 from ._review import Review
-from ._scalars import Read, Write, dumps, loads, plain
+from ._scalars import Read, Write, dumps, loads, plain_for_upcast
 
 
 class EventOptions(NamedTuple):
@@ -147,7 +147,7 @@ class EventType:
         try:
             stored = fields = loads(payload)
             for step in range(version, self.version):
-                fields = self.upcast[step](plain(fields))
+                fields = self.upcast[step](plain_for_upcast(fields))
                 if not isinstance(fields, dict):
                     raise TypeError(f"upcast[{step}] returned {fields!r:.80}; it must return the dict of fields")
             event = self.codec.read(fields)

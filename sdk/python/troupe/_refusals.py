@@ -17,7 +17,7 @@ from . import _hints as hints
 from . import _slips as slips
 from ._codec import Codec, Schema
 from ._errors import NamedRefusal, Refused
-from ._scalars import dumps, loads, plain
+from ._scalars import dumps, loads, plain_stored
 from ._source import loaded
 
 _TEXT_MAX = 396  # bytes that a node keeps of a worker's error text
@@ -140,7 +140,7 @@ def rebuild(reason: str, kind: str, fields: dict[str, Any], origin: Any) -> Refu
     if cls is None:
         refusal = Refused(reason)
         if kind:
-            refusal._foreign = kind, plain(fields)
+            refusal._foreign = kind, plain_stored(fields)
         return refusal
     refusal = cls.__new__(cls)
     Exception.__init__(refusal, reason)

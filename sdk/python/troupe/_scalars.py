@@ -1,4 +1,4 @@
-"""Reads and writes JSON text and scalar values. No value is rounded, guessed or turned into null."""
+"""Reads and writes JSON text and scalar values. No value of a call is rounded, guessed or turned into null."""
 import base64
 import dataclasses
 import enum
@@ -124,26 +124,47 @@ def _read_float(value: Any) -> float:
     raise expected("a finite number that a float can hold", value)
 
 
-def plain(value: Any) -> Any:
-    """A copy of any JSON value, made of Python's own types."""
+def _unrounded(value: float) -> float:
+    if type(value) is _Written and any(_exact(value).as_tuple().digits[17:]):
+        raise expected("a number of 17 digits at most", value)
+    return _read_float(value)
+
+
+def _unrounded_or_written(value: float) -> float:
+    try:
+        return _unrounded(value)
+    except Invalid:
+        return value
+
+
+def plain(value: Any, number: Read = _unrounded) -> Any:
+    """A copy of any JSON value, made of Python's own types. `number` reads the floats in it."""
     if value is None or type(value) in (bool, int):
         return value
     if isinstance(value, str):
         return read_str(value)
     if isinstance(value, float):
-        if type(value) is _Written and any(_exact(value).as_tuple().digits[17:]):
-            raise expected("a number of 17 digits at most", value)
-        return _read_float(value)
+        return number(value)
     place: Any = None
     try:
         if isinstance(value, (list, tuple)):
-            return [plain(value[(place := index)]) for index in range(len(value))]
+            return [plain(value[(place := index)], number) for index in range(len(value))]
         if isinstance(value, dict):
-            return {read_str(place := name): plain(item) for name, item in value.items()}
+            return {read_str(place := name): plain(item, number) for name, item in value.items()}
     except Invalid as error:
         error.path = (f".{ascii(place)[1:-1]:.64}" if isinstance(place, str) else f"[{place!r:.64}]") + error.path
         raise
     raise expected("a JSON value", value)
+
+
+def plain_stored(value: Any) -> Any:
+    """Takes the nearest float of a number. Java stores all its digits, and a stored event must be read."""
+    return plain(value, lambda number: _read_float(float(number)))
+
+
+def plain_for_upcast(value: Any) -> Any:
+    """Keeps the digits of a number that no float holds, because its field may turn out to be a Decimal."""
+    return plain(value, _unrounded_or_written)
 
 
 def dumps(value: Any) -> str:
