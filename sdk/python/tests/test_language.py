@@ -4,9 +4,10 @@ import importlib
 import sys
 import tempfile
 import unittest
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from datetime import date
+from decimal import Decimal
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
 from unittest import mock
@@ -18,7 +19,9 @@ from troupe import (Aggregate, Invalid, Personal, Reply, Run, Stored, _steps, co
                     subscription)
 from troupe._model import model_of
 from troupe._refusals import parse
-from troupe._step_values import copy_data, read_tagged
+from troupe._scalars import dumps_typed, loads
+from troupe._snapshots import describe_shared, is_same, restore
+from troupe._step_values import codec_of, copy_data, read_tagged, write_tagged
 from troupe.testing import given, react
 
 if TYPE_CHECKING:
@@ -204,14 +207,48 @@ class Hints(unittest.TestCase):
 
         for cls, message in [(aggregate(Box[int]), "cannot be generic"), (aggregate(Box), "cannot be generic"),
                              (aggregate(returned=Box[Added]), "is generic, which an event cannot be"),
-                             (aggregate(frozendict[str, int]), "use a plain dict"),
                              (aggregate(int | missing), "is a union"), (aggregate(missing), "cannot be written")]:
             self.assertRaisesRegex(TypeError, message, model_of, cls)
-        for hint, value in [(dict[str, int], frozendict(a=1)), (Any, frozendict(a=1)), (Any, missing), (str, t"{1}")]:
+        for hint, value in [(Any, missing), (str, t"{1}")]:
             self.assertRaises(Invalid, aggregate(hint).put, value)
 
 
 class Values(unittest.TestCase):
+    def test_a_frozen_dict_is_written_like_a_dict(self) -> None:
+        for hint in (dict, dict[str, int], Mapping[str, int], Any, frozendict, frozendict[str, int]):
+            self.assertEqual(codec_of(hint).write(frozendict(a=1)), '{"a":1}')
+        prices = frozendict(a=Decimal("1.50"))
+        self.assertEqual(dumps_typed(prices), '{"a":"1.50"}')
+        self.assertEqual(read_tagged(loads(write_tagged(prices, []).encode())), prices)
+        codec = codec_of(frozendict[str, Decimal])
+        self.assertEqual(repr(codec.decode(b'{"a":"1.50"}')), repr(prices))
+        self.assertEqual(codec.field, codec_of(dict[str, Decimal]).field)
+
+    def test_the_values_of_a_frozen_dict_keep_their_limits_and_personal_marks(self) -> None:
+        @dataclass
+        class Named:
+            names: frozendict[str, Annotated[str, Personal("guest")]]
+
+        class Party(Aggregate):
+            @command
+            def invite(self, ages: frozendict[str, Annotated[int, Gt(0)]]) -> Named:
+                return Named(frozendict.fromkeys(ages, "x"))
+
+        given(Party).when(Party.invite(frozendict(a=1))).then(Named(frozendict(a="x")))
+        self.assertRaises(Invalid, lambda: given(Party).when(Party.invite(frozendict(a=0))))
+        self.assertEqual(len(model_of(Party).by_class[Named].personal), 1)
+
+    def test_a_snapshot_keeps_what_a_frozen_dict_shares(self) -> None:
+        @dataclass
+        class Shelf:
+            first: list[int]
+            rows: frozendict[str, list[int]]
+
+        shelf, codec = Shelf(row := [1], frozendict(a=[], b=row)), codec_of(Shelf)
+        again = restore(codec.write(shelf).encode() + describe_shared(shelf), codec.decode)
+        self.assertTrue(is_same(again, shelf))
+        self.assertIs(again.rows["b"], again.first)
+
     def test_what_a_frozen_dict_holds_is_not_shared(self) -> None:
         class Basket(Aggregate):
             @command

@@ -229,23 +229,24 @@ def _list(cls: Any, items: list[Codec], fixed: bool) -> Codec:
                  f"{cls.__name__}[{','.join(item.layout for item in items)}]")
 
 
-def _dict(key: Codec, item: Codec) -> Codec:
+def _dict(key: Codec, item: Codec, cls: Any = dict) -> Codec:
     def read(value: Any) -> Any:
         if type(value) is not dict:
             raise expected("an object", value)
-        found = dict(zip(map(key.read, value), _each(repeat(item.read), value.items())))
+        found = cls(zip(map(key.read, value), _each(repeat(item.read), value.items())))
         if len(found) < len(value):
             raise expected("distinct keys", list(value))
         return found
 
     def write(value: Any) -> str:
-        if type(value) is not dict:  # A defaultdict, say, would come back as something that behaves differently.
+        # A defaultdict, say, would come back as something that behaves differently.
+        if type(value) not in (dict, frozendict):
             raise expected("a plain dict", value)
         pairs = zip(map(key.write, value), _each(repeat(item.write), value.items()))
         return "{%s}" % ",".join([f"{name}:{text}" if name[0] == '"' else f'"{name}":{text}' for name, text in pairs])
 
     keys = {} if key.field == {"type": "string"} else {"key": key.field}
-    return Codec(read, write, {**_holding(item, "map"), **keys}, f"dict[{key.layout},{item.layout}]")
+    return Codec(read, write, {**_holding(item, "map"), **keys}, f"{cls.__name__}[{key.layout},{item.layout}]")
 
 
 def _spelling(value: Any) -> Any:
@@ -348,12 +349,12 @@ class Schema:
             if self._use is Use.UNVALIDATED and origin in (set, frozenset) and "#" in items[0].layout:
                 return codec._replace(read=_list(list, items, False).read)  # A dict cannot be in a set.
             return codec
-        if origin in (dict, abc.Mapping):
+        if origin in (dict, frozendict, abc.Mapping):
             key, item = (self.codec(arg, where) for arg in args or (str, Any))
             if (key.field.keys() - {"type", "format"}
                     or key.layout != "int" and key.field["type"] not in ("string", "bytes", *self.enums)):
                 raise TypeError(f"{where}: {args[0]} cannot be a key in JSON")
-            return _dict(key, item)
+            return _dict(key, item, frozendict if origin is frozendict else dict)
         if args:
             raise TypeError(f"{where}: {hint} cannot be written as JSON; {_instead(origin)}")
         if hint in SCALARS:

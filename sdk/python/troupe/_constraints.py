@@ -82,11 +82,11 @@ class Constraints:
                 yield _only_for(hints.bare_choices(one), check) if check and len(some) > 1 else check
         elif pydantic.leaf(hint):
             yield pydantic.validator(hint)
-        elif origin in (dict, abc.Mapping) and args:
+        elif origin in (dict, frozendict, abc.Mapping) and args:
             if keys := self.of(args[0], where):
                 yield _items([keys], lambda value: zip(value, value))
             if items := self.of(args[1], where):
-                yield _items([items], dict.items)
+                yield _items([items], lambda value: value.items())
         elif origin in (list, tuple, set, frozenset, abc.Sequence):
             if any(each := [self.of(arg, where) for arg in args if arg is not ...]):
                 yield _items(each, enumerate)

@@ -127,7 +127,7 @@ class _Search:
                     self._routes.append((mark, [step for step in self._steps if step != {}]))
                     yield mark
                 yield from self._in_hint(args[0], path, whole, keys, (*own, *marks))
-            elif origin in (dict, abc.Mapping) and args:
+            elif origin in (dict, frozendict, abc.Mapping) and args:
                 if list(_Search()._in_hint(args[0], path, args[0], keys)):
                     raise TypeError(f"{path}: the keys of a dict cannot be Personal; mark the whole field, with "
                                     "stand_in={}")
@@ -142,7 +142,7 @@ class _Search:
                     dataclasses.is_dataclass(one) or pydantic.is_model(one)):
                 yield from self._in_class(one, path + ".", own)
             elif one not in (hints.NONE, ...):
-                self._places.append(_Place(path, own, one in (Any, dict, list)))
+                self._places.append(_Place(path, own, one in (Any, dict, frozendict, list)))
 
 
 def marks_of_metadata(keys: Mapping[str, Personal]) -> list[Mark]:

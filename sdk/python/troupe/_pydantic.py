@@ -247,8 +247,8 @@ def dump(model: Any) -> Any:
     for part in parts:
         if hasattr(part, "get_secret_value"):
             raise Invalid(f"{type(model).__name__} holds a {type(part).__name__}, which would be sent as asterisks")
-        if isinstance(part, (dict, list, tuple, set, frozenset)):
-            parts += part.values() if isinstance(part, dict) else part
+        if isinstance(part, (dict, frozendict, list, tuple, set, frozenset)):
+            parts += part.values() if isinstance(part, (dict, frozendict)) else part
     return model.model_dump(mode="json", by_alias=True)
 
 

@@ -149,7 +149,7 @@ def plain(value: Any, number: Read = _unrounded) -> Any:
     try:
         if isinstance(value, (list, tuple)):
             return [plain(value[(place := index)], number) for index in range(len(value))]
-        if isinstance(value, dict):
+        if isinstance(value, (dict, frozendict)):
             return {read_str(place := name): plain(item, number) for name, item in value.items()}
     except Invalid as error:
         error.path = (f".{ascii(place)[1:-1]:.64}" if isinstance(place, str) else f"[{place!r:.64}]") + error.path
@@ -180,7 +180,7 @@ def dumps_typed(value: Any) -> str:
             return {field.name: simple(getattr(part, field.name)) for field in dataclasses.fields(part)}
         if pydantic.is_model(type(part)):
             return pydantic.dump(part)
-        if isinstance(part, dict):
+        if isinstance(part, (dict, frozendict)):
             return {simple(key): simple(item) for key, item in part.items()}
         if isinstance(part, (list, tuple)):
             return list(map(simple, part))

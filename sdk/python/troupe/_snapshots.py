@@ -17,6 +17,7 @@ from ._guard import LEAVES, fields_of, is_mutable
 _SEPARATOR = b"\n\0"
 _ABSENT = object()
 _SEQUENCES = list, tuple, deque
+_MAPS = dict, frozendict
 
 
 def _is_record(value: object) -> bool:
@@ -37,7 +38,7 @@ def is_same(a: Any, b: Any, exact: bool = True) -> bool:
     if isinstance(a, _SEQUENCES):
         return (len(a) == len(b) and all(map(is_same, a, b, repeat(exact)))
                 and (not isinstance(a, deque) or a.maxlen == b.maxlen))
-    if isinstance(a, dict):
+    if isinstance(a, _MAPS):
         return len(a) == len(b) and all(map(is_same, [*a, *a.values()], [*b, *b.values()], repeat(exact)))
     if isinstance(a, (set, frozenset)):  # A replay repeats the order of other items, but not that of strings.
         others = {item: item for item in b}
@@ -84,7 +85,7 @@ def describe_shared(state: object) -> bytes:
             steps: Any = fields
             parts: Any = fields.values()
         else:
-            parts = owner.values() if isinstance(owner, dict) else owner if isinstance(owner, _SEQUENCES) else ()
+            parts = owner.values() if isinstance(owner, _MAPS) else owner if isinstance(owner, _SEQUENCES) else ()
             steps = range(len(parts))
         for step, part in () if LEAVES.issuperset(map(type, parts)) else zip(steps, parts):
             if type(part) in LEAVES:
@@ -110,7 +111,7 @@ def _link(state: object, links: list[list[list[Any]]]) -> None:
     keys: dict[int, tuple[object, list[Any]]] = {}
 
     def key_at(owner: Any, position: int) -> Any:
-        if not isinstance(owner, dict):
+        if not isinstance(owner, _MAPS):
             return position
         return (keys.get(id(owner)) or keys.setdefault(id(owner), (owner, list(owner))))[1][position]
 
@@ -126,6 +127,8 @@ def _link(state: object, links: list[list[list[Any]]]) -> None:
             object.__setattr__(owner, step, value)
         elif isinstance(owner, tuple):
             put(path[:-1], tuple.__new__(type(owner), (*owner[:step], value, *owner[step + 1:])))
+        elif isinstance(owner, frozendict):
+            put(path[:-1], owner | {key_at(owner, step): value})
         else:
             owner[key_at(owner, step)] = value
 

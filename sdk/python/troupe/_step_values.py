@@ -115,7 +115,7 @@ def write_tagged(value: Any, classes: list[str], is_key: bool = False) -> str:
         return '{"%s":%s}' % (cls.__name__ if cls in (set, frozenset) else "tuple", each(value, True))
     if isinstance(value, (list, tuple)):
         return each(value, False)
-    if isinstance(value, dict):
+    if isinstance(value, (dict, frozendict)):
         return '{"dict":[%s,%s]}' % (each(value, True), each(value.values(), False))
     if isinstance(value, (enum.Enum, PurePath)) or hints.is_record(cls) or cls in REGISTERED:
         name = f"{'pathlib' if isinstance(value, PurePath) else cls.__module__}:{cls.__qualname__}"
