@@ -99,6 +99,16 @@ class JsonTest {
     }
 
     @Test
+    void readsKeysAndNumbersAsLongAsAPayload() {
+        String digits = "1".repeat(250_000);
+        assertTrue(((JsonNode) read(JsonNode.class, "{'" + digits + "':1}")).has(digits));
+        for (String number : List.of(digits, "0." + digits)) {
+            assertTrue(((JsonNode) read(JsonNode.class, number)).asString().equals(number));
+        }
+        assertEquals(1.0 / 9, read(double.class, "0." + digits));
+    }
+
+    @Test
     void namesTheFieldOfAMismatch() {
         fails(
                 "field parts[0].type: expected one of dot, Group",

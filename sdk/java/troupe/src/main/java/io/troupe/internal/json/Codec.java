@@ -12,9 +12,17 @@ import tools.jackson.databind.node.ObjectNode;
 
 /** Reads, writes and declares the values of one type. No value is rounded, guessed or turned into null. */
 public abstract class Codec {
-    /** Stored values may be nested more deeply than the 500 levels that Jackson allows by default. */
+    /**
+     * Stored values may be nested more deeply than the 500 levels that Jackson allows by default. A node limits the
+     * size of a whole payload, but not that of a key, number or string in it, so the parser must not either.
+     */
     private static final JsonFactory FACTORY = JsonFactory.builder()
-            .streamReadConstraints(StreamReadConstraints.builder().maxNestingDepth(1000).build())
+            .streamReadConstraints(StreamReadConstraints.builder()
+                    .maxNestingDepth(1000)
+                    .maxNameLength(Integer.MAX_VALUE)
+                    .maxNumberLength(Integer.MAX_VALUE)
+                    .maxStringLength(Integer.MAX_VALUE)
+                    .build())
             .build();
 
     private static final byte[] NO_FIELDS = {'{', '}'};
