@@ -1,13 +1,18 @@
 // Parses and prints JSON without rounding any number.
 import { brand } from "./brand.js";
 
-/** A number that `JSON.parse` would round to a whole one, as it was written. Its schema decides. */
+/** A number that `JSON.parse` would round to a whole one or shorten, as it was written. Its schema decides. */
 export class Numeral {
   constructor(readonly text: string) {}
 
   /** Undefined if it was written with a fraction or an exponent. */
   get integer(): bigint | undefined {
     return /^-?\d{1,400}$/.test(this.text) ? BigInt(this.text) : undefined;
+  }
+
+  /** Whether it has more significant digits than the 17 that the text of any double needs. */
+  get isLong(): boolean {
+    return /^-?0*[1-9]\d{16}0*[1-9]/.test(this.text.replace(".", ""));
   }
 }
 
@@ -17,15 +22,17 @@ brand(Numeral, "Numeral");
 const SUSPECT = /(?<![\w".-])-?\d(?:[\d.]{15}|[\d.]*[eE]-\d{3})/;
 const NUMBER = /(\d+)(?:\.(\d+))?(?:[eE](.+))?/;
 
-/** Replaces a number with a `Numeral` if it is whole, and either too large to be exact or whole only by rounding. */
+/** Replaces a number with a `Numeral` if it is a whole one too large to be exact, whole only by rounding, or long. */
 function revive(_: string, value: unknown, context: { source?: string }): unknown {
-  if (!Number.isInteger(value)) return value;
+  if (!Number.isFinite(value)) return value;
   const source = context.source as string;
-  if (!Number.isSafeInteger(value)) return new Numeral(source);
+  const numeral = new Numeral(source);
+  if (!Number.isInteger(value)) return numeral.isLong ? numeral : value;
+  if (!Number.isSafeInteger(value)) return numeral;
   if (source === String(value)) return value;
   const [, whole, fraction = "", exponent = "0"] = NUMBER.exec(source) as RegExpExecArray;
   const dropped = (whole + fraction).slice(Math.max(0, whole.length + Number(exponent)));
-  return /[1-9]/.test(dropped) ? new Numeral(source) : value;
+  return /[1-9]/.test(dropped) ? numeral : value;
 }
 
 export function parseJson(text: string): unknown {

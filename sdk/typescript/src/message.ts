@@ -2,6 +2,7 @@
 //
 // Another library validates and transforms a value once, where it enters. Stored data is read by its shape alone, so
 // a replay never runs a transform again, and a constraint that is tightened later cannot make history unreadable.
+import { parseJson } from "./json.js";
 import { type Fields, type Message, Schema, UNION_TAG, objectOf } from "./schema.js";
 import { isStandard, validatorOf, within } from "./standard.js";
 import type { Side } from "./standard-libraries.js";
@@ -42,12 +43,13 @@ export function requestOf(message: Message): { fields: Fields; schema: Schema; p
   const schema = objectShapeOf(message, "input");
   const fields = schema.fields as Fields;
   const validate = messageValidatorOf(message);
-  if (!validate) return { fields, schema, parse: (text) => schema.parse(text) };
+  const parse = (text: string): unknown => schema.read(parseJson(text), "call");
+  if (!validate) return { fields, schema, parse };
   schema.accept = (value) => {
     validate(schema.read(value)); // A transform may change its argument, so it gets a copy of its own.
     return schema.read(value);
   };
-  return { fields, schema, parse: (text) => validate(schema.parse(text)) };
+  return { fields, schema, parse: (text) => validate(parse(text)) };
 }
 
 /** An event or reply. Its payload is the schema's output, which `accept` makes from the input. */

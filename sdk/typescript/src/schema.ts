@@ -41,9 +41,9 @@ export type Form = Layout & {
 
 /**
  * @internal "lenient" drops unknown fields. "exact" rejects what JSON text would bring back as something else, such as
- * a Date in `t.json`. "sent" rejects what no node takes.
+ * a Date in `t.json`. "sent" rejects what no node takes. "call" rejects a number that `t.json` would round.
  */
-export type Mode = "lenient" | "exact" | "sent" | undefined;
+export type Mode = "lenient" | "exact" | "sent" | "call" | undefined;
 type Read<T> = (value: unknown, mode?: Mode) => T;
 type Write = (value: unknown) => string;
 const plainly: Write = JSON.stringify;
@@ -266,13 +266,19 @@ function jsonOf(value: unknown, mode: Mode): unknown {
   return json === null && tagOf(value) === "Date" ? expected("a valid time", "Invalid Date") : json;
 }
 
+/** Java stores an untyped number with all its digits. A stored value must be read, so only a call is rejected. */
+function readUntypedNumber(value: Numeral, mode: Mode): number {
+  if (mode !== "call") return Number(value.text) + 0;
+  return value.isLong ? expected("a number of 17 digits at most", value) : readNumber(value);
+}
+
 function readJson(given: unknown, mode?: Mode): Json {
   const value = jsonOf(given, mode);
   if (value === null || typeof value === "boolean") return value;
   if (typeof value === "string") return readText(value, mode);
   if (typeof value === "number") return readNumber(value);
   if (typeof value === "bigint") return Number.isSafeInteger(Number(value)) ? Number(value) : value;
-  if (value instanceof Numeral) return value.integer ?? readNumber(value);
+  if (value instanceof Numeral) return value.integer ?? readUntypedNumber(value, mode);
   if (Array.isArray(value)) return readList(value, readJson, mode);
   return isObject(value) ? { ...readRecord(value, readJson, mode) } : expected("a JSON value", value);
 }

@@ -55,6 +55,11 @@ test("nothing is rounded, nulled or lost in silence", () => {
   assert.equal(t.int.parse("7.00000000000000000000"), 7);
 });
 
+test("a stored number that only Java can hold is read as the nearest double", () => {
+  assert.deepEqual(t.json.parse("[0.1234567890123456789012345,1e-400,-1e-400]"), [0.12345678901234568, 0, 0]);
+  assert.throws(() => t.json.parse("1.2345678901234567890123e400"), { name: "Mismatch" });
+});
+
 test("a program's BigInt.prototype.toJSON does not change what is stored", (context) => {
   Object.assign(BigInt.prototype, { toJSON: () => "text" });
   context.after(() => Reflect.deleteProperty(BigInt.prototype, "toJSON"));

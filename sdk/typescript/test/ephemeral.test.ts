@@ -40,6 +40,27 @@ void test("timers fire at their own times, and all that follows is done", async 
   await assert.rejects(node.idle(), { message: /has stopped/ });
 });
 
+void test("a number that t.json would round is rejected in a command", async () => {
+  const box = aggregate("box", {
+    state: {},
+    commands: { Put: { any: t.json, real: t.number } },
+    events: {},
+    decide: { Put: () => undefined },
+    evolve: {},
+  });
+  await using node = await startNode([box]);
+  const put = (any: string) =>
+    fetch(`${node.http}/v1/box/b/Put`, {
+      method: "POST",
+      headers: { "Content-Type": "application/json" },
+      body: `{"any":[${any}],"real":0.1234567890123456789012345}`,
+    });
+  for (const text of ["0.1234567890123456789012345", "1.00000000000000000001", "12345678901234567890.5", "1e-400"])
+    assert.equal((await put(text)).status, 400, text);
+  for (const text of ["0.00030000000000000004", "1.5000000000000000000000", "123456789012345678901", "5e-324"])
+    assert.equal((await put(text)).status, 200, text);
+});
+
 void test("a node that cannot start, or a wrong part, is an error that says why", async () => {
   await assert.rejects(startNode([bell], { options: ["--join", "tcp://127.0.0.1:9"] }), { message: /--join cannot/ });
   await assert.rejects(startNode([bell, bell]), { message: /given twice/ });
