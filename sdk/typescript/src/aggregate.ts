@@ -6,7 +6,7 @@ import type { Json } from "./json.js";
 import type { Metadata, WithMetadata } from "./metadata.js";
 import { Rules } from "./rules.js";
 import { type Infer, type Input, type Message, type Schema, show } from "./schema.js";
-import type { Duration } from "./timers.js";
+import type { Duration, PointInTime } from "./timers.js";
 import type { Versions } from "./versions.js";
 
 /**
@@ -88,7 +88,7 @@ export interface DecideContext<Events = Types["emitted"], Commands = Types["comm
    */
   readonly timer: <K extends Name<Commands>>(
     name: string,
-    when: Date | Duration,
+    when: PointInTime | Duration,
     command: K,
     ...args: Args<Commands[K]>
   ) => DecideContext<Events, Commands>;

@@ -38,7 +38,7 @@ export type { RefusalClass } from "./refusals.js";
 export { Mismatch, t } from "./schema.js";
 export type { Fields, Infer, Input, Message, Schema, StandardSchema } from "./schema.js";
 export { shaped } from "./standard-shape.js";
-export type { Duration } from "./timers.js";
+export type { Duration, PointInTime } from "./timers.js";
 export { versions } from "./versions.js";
 export type { Versions } from "./versions.js";
 export type { Personal, PersonalFields, PersonalOfEvent } from "./personal.js";

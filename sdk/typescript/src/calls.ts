@@ -8,6 +8,7 @@ import { whole } from "./options.js";
 import type { Position } from "./position.js";
 import { type Schema, show, t } from "./schema.js";
 import { checkOptions } from "./slips.js";
+import { type PointInTime, asDate } from "./timers.js";
 
 /** The options that every call accepts. */
 export interface CallOptions {
@@ -55,7 +56,7 @@ export interface StateOptions extends ReadOptions {
   /** Reads the state as it was after the event with this sequence number. */
   atSeq?: number | undefined;
   /** Reads the state as it was at this time. A number means Unix milliseconds. */
-  atTime?: Date | number | undefined;
+  atTime?: PointInTime | number | undefined;
 }
 
 /** The options of `Client.events`. */
@@ -136,6 +137,11 @@ const NARROWING = (
   "id tag tags type types name names event events aggregate aggregates filter where limit count to toSeq until " +
   "before reverse backwards direction atSeq atTime"
 ).split(" ");
+
+/** @internal Validates the option `atTime`, and returns its Unix milliseconds. */
+export function atTimeMsOf(atTime: PointInTime | number): number {
+  return whole("atTime", asDate(atTime)?.getTime() ?? (atTime.valueOf() as number), 1);
+}
 
 /** @internal Throws `BadRequest` for a misspelt option, a filter that the method does not have, or one of `lacking`. */
 export function checkCallOptions(

@@ -1,7 +1,8 @@
 // `Client`, which sends commands and queries to a cluster and reads states, events and views.
 import { randomBytes } from "node:crypto";
 import { type Args, type Name, type Target, type Types, nameOf } from "./aggregate.js";
-import { BACKWARD_PAGE, CALL, HOLD_MS, STALE_FEED, checkCallOptions, checkFilters, firstSeqOf } from "./calls.js";
+import { BACKWARD_PAGE, CALL, HOLD_MS, STALE_FEED } from "./calls.js";
+import { atTimeMsOf, checkCallOptions, checkFilters, firstSeqOf } from "./calls.js";
 import { payloadOf, rulesOf, withCommandId } from "./calls.js";
 import type { CallOptions, Deletion, EventsOptions, FeedEvent, FeedOptions, ReadOptions } from "./calls.js";
 import type { SendOptions, Sent, StateOptions, TogetherOptions, ViewOptions, WithDeletions } from "./calls.js";
@@ -243,7 +244,7 @@ export class Client {
     check("state", options);
     const read = new Writer();
     if (options.atSeq !== undefined) read.number(1, whole("atSeq", options.atSeq, 1));
-    if (options.atTime !== undefined) read.number(2, whole("atTime", options.atTime.valueOf(), 1));
+    if (options.atTime !== undefined) read.number(2, atTimeMsOf(options.atTime));
     const answer = await this.call({ ...readOf(Kind.state, aggregate, id, options), payload: read.done() }, options);
     const { state } = parseJson(answer.payload.toString()) as { state: unknown };
     return { state: (rulesOf(aggregate)?.state ?? t.json).read(state, "lenient"), seq: answer.seq };

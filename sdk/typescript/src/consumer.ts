@@ -6,11 +6,12 @@ import { BadRequest, NotFound, TroupeError } from "./errors.js";
 import { type RawEvent, readPage } from "./events.js";
 import { type Logger, textOf } from "./log.js";
 import { Reader, Writer } from "./protobuf.js";
+import { type PointInTime, asDate } from "./timers.js";
 import { atMost, backoffMs, pause } from "./wait.js";
 import { EMPTY, Kind, isDenial, shortened } from "./wire.js";
 
 /** Where a new process manager, projection or subscription begins. */
-export type Start = "beginning" | "now" | Date;
+export type Start = "beginning" | "now" | PointInTime;
 
 /** @internal */
 export const Status = { done: 0, failed: 1, stale: 3 };
@@ -67,7 +68,8 @@ const RESULTS_MAX = 128;
 
 /** @internal Adds the fields of Join that say where a new consumer begins. */
 export function writeStart(join: Writer, start: Start = "beginning"): Writer {
-  if (start instanceof Date && !Number.isNaN(start.getTime())) return join.number(10, Math.max(1, start.getTime()));
+  const startMs = asDate(start)?.getTime() ?? NaN;
+  if (!Number.isNaN(startMs)) return join.number(10, Math.max(1, startMs));
   if (start === "beginning" || start === "now") return join.number(9, start === "now");
   throw new TypeError(`start: expected "beginning", "now" or a Date, found ${textOf(start)}`);
 }

@@ -1,6 +1,7 @@
 // The `Client` of troupe/browser, which calls a node's HTTP API and needs nothing but `fetch`.
 import { type Args, type Name, type Target, type Types, nameOf } from "./aggregate.js";
-import { BACKWARD_PAGE, CALL, HOLD_MS, STALE_FEED, checkCallOptions, checkFilters, firstSeqOf } from "./calls.js";
+import { BACKWARD_PAGE, CALL, HOLD_MS, STALE_FEED } from "./calls.js";
+import { atTimeMsOf, checkCallOptions, checkFilters, firstSeqOf } from "./calls.js";
 import { payloadOf, rulesOf, withCommandId } from "./calls.js";
 import type { CallOptions, WithDeletions } from "./calls.js";
 import type * as rpc from "./calls.js";
@@ -256,7 +257,7 @@ export class Client {
     const { atSeq, atTime } = options;
     const parameters = {
       at: atSeq === undefined ? undefined : whole("atSeq", atSeq, 1),
-      time: atTime === undefined ? undefined : new Date(whole("atTime", atTime.valueOf(), 1)).toISOString(),
+      time: atTime === undefined ? undefined : new Date(atTimeMsOf(atTime)).toISOString(),
     };
     const { json } = await this.#call({ path: [nameOf(aggregate), id], parameters }, options, "state");
     const { state, seq } = json as { state: Json; seq: number };

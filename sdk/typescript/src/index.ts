@@ -61,7 +61,7 @@ export type { Limit, LimitOptions, StepContext, StepOptions } from "./step.js";
 export type { Handlers } from "./subscriber.js";
 export { subscription } from "./subscription.js";
 export type { Identified, SubscribedEvent, Subscription, SubscriptionOptions } from "./subscription.js";
-export type { Duration } from "./timers.js";
+export type { Duration, PointInTime } from "./timers.js";
 export type {
   AwaitedEvent,
   DurableTools,

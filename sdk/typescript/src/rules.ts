@@ -14,7 +14,7 @@ import { checkOptions, collecting, slip } from "./slips.js";
 import { SchemaDefect } from "./standard.js";
 import { marksOf } from "./personal.js";
 import { type Copier, changeInFields, copierOf } from "./state-copy.js";
-import { type Duration, type Timer, cleared, timerOf } from "./timers.js";
+import { type Duration, type PointInTime, type Timer, cleared, timerOf } from "./timers.js";
 import { Versions, versions } from "./versions.js";
 
 type Messages = Record<string, Message>;
@@ -356,7 +356,7 @@ export class Rules {
     return { type, data, text, tags: tags ? TAGS.read(tags) : NO_TAGS };
   }
 
-  timer(name: string, when: Date | Duration, command: string, data: unknown = {}): Timer {
+  timer(name: string, when: PointInTime | Duration, command: string, data: unknown = {}): Timer {
     return about(`timer ${show(name)}`, () => {
       const { schema, alone } = this.commands.find(command);
       if (alone === false) throw new TypeError(`${command} must not be sent alone, so a timer cannot send it`);

@@ -21,7 +21,7 @@ import { checkOptions, doubt, inTest, slip } from "./slips.js";
 import { describeChange, difference } from "./snapshots.js";
 import { type Requested, requested } from "./testing-effects.js";
 import type { ScenarioPart, Stamp } from "./testing-together.js";
-import { type Duration, type Timer, isDate, millisecondsOf } from "./timers.js";
+import { type Duration, type PointInTime, type Timer, asDate, millisecondsOf } from "./timers.js";
 import { uuidOf } from "./uuid.js";
 import type { View } from "./view.js";
 
@@ -41,7 +41,7 @@ export type Command<T extends Types> = { [K in Name<T["commands"]>]?: T["command
 
 /** The arguments of `timer` after the name: `[{ days: 3 }, "Remind"]`. */
 export type TimerArgs<T extends Types> = {
-  [K in Name<T["commands"]>]: [when: Date | Duration, command: K, ...data: Args<T["commands"][K]>];
+  [K in Name<T["commands"]>]: [when: PointInTime | Duration, command: K, ...data: Args<T["commands"][K]>];
 }[Name<T["commands"]>];
 
 /** A pending timer, as `Scenario.timers` lists it. */
@@ -281,9 +281,9 @@ export class Scenario<T extends Types> {
    * Advances the clock by a duration or to a time, and fires each due timer in order at its due time. The outcome
    * covers all fired commands together: their events, their effects, the first refusal and the last reply.
    */
-  after(when: Date | Duration): Outcome<T, unknown> {
+  after(when: PointInTime | Duration): Outcome<T, unknown> {
     const { id, timeMs } = this.#setting;
-    const endMs = isDate(when) ? when.getTime() : timeMs + millisecondsOf(when);
+    const endMs = asDate(when)?.getTime() ?? timeMs + millisecondsOf(when);
     if (!(endMs >= timeMs))
       throw new RangeError(`expected ${inspect(new Date(timeMs))} or later, found ${inspect(when)}`);
     const all: Result = { ...NOTHING, events: [], fired: [], effects: [] };
@@ -362,7 +362,7 @@ export class Scenario<T extends Types> {
   }
 
   #timer(name: string, args: unknown): Timer {
-    const [when, command, data] = args as [Date | Duration, string, unknown];
+    const [when, command, data] = args as [PointInTime | Duration, string, unknown];
     return this.rules.timer(name, when, command, data);
   }
 

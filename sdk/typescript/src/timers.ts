@@ -2,7 +2,7 @@
 import type { Writer } from "./protobuf.js";
 import { show, tagOf } from "./schema.js";
 
-/** A length of time, which is the sum of its fields: `{ days: 1, hours: 12 }`. */
+/** A length of time, which is the sum of its fields: `{ days: 1, hours: 12 }`. A `Temporal.Duration` is one too. */
 export interface Duration {
   days?: number;
   hours?: number;
@@ -10,6 +10,9 @@ export interface Duration {
   seconds?: number;
   ms?: number;
 }
+
+/** A point in time: a Date, or a `Temporal.Instant` or `ZonedDateTime`, whose types a program need not have. */
+export type PointInTime = Date | { readonly epochMilliseconds: number };
 
 /** @internal A Timer of work.proto. */
 export interface Timer {
@@ -29,8 +32,17 @@ const PAYLOAD_MAX = 64 << 10;
 const NAME = /^(?!\$)[^\s\p{Cc}\p{Cs}]+$/u;
 const NAME_NEEDS = "1 to 64 bytes, without whitespace, control characters or a leading $";
 
+/** Converts a `Temporal.Duration` without the global `Temporal`, which a browser may lack. A day has 24 hours. */
+function fromTemporal(duration: Record<string, number> & { toString(): string }): Duration {
+  const { years, months, weeks, days, hours, minutes, seconds, milliseconds, microseconds, nanoseconds } = duration;
+  if (years !== 0 || months !== 0)
+    throw new RangeError(`months and years have no fixed length, found ${duration.toString()}; use days`);
+  return { days: weeks * 7 + days, hours, minutes, seconds, ms: milliseconds + microseconds / 1e3 + nanoseconds / 1e6 };
+}
+
 /** @internal Validates a `Duration` and returns its milliseconds, rounded up. */
 export function millisecondsOf(duration: unknown): number {
+  if (tagOf(duration) === "Temporal.Duration") return millisecondsOf(fromTemporal(duration as never));
   const parts = Object.entries(typeof duration === "object" ? (duration ?? {}) : {});
   let total = 0;
   if (parts.every(([, count]) => count === undefined))
@@ -51,6 +63,13 @@ export function millisecondsOf(duration: unknown): number {
 /** @internal */
 export const isDate = (when: unknown): when is Date => tagOf(when) === "Date";
 
+/** @internal Returns a `PointInTime` as a Date, and undefined for any other value. */
+export function asDate(when: unknown): Date | undefined {
+  if (isDate(when)) return when;
+  const { epochMilliseconds } = (when ?? {}) as { epochMilliseconds?: unknown };
+  return typeof epochMilliseconds === "number" ? new Date(epochMilliseconds) : undefined;
+}
+
 /** @internal On the wire 0 is no time at all, and any time in the past is as good as another. */
 export function dueMsOf(when: Date, prefix = ""): number {
   if (when.getTime() <= AT_MAX) return Math.max(1, when.getTime());
@@ -65,11 +84,12 @@ export function cleared(name: string): Timer {
 }
 
 /** @internal */
-export function timerOf(name: string, when: Date | Duration, command: string, payload: string): Timer {
+export function timerOf(name: string, when: PointInTime | Duration, command: string, payload: string): Timer {
   const timer = { ...cleared(name), command, payload };
   const size = Buffer.byteLength(payload);
   if (size > PAYLOAD_MAX) throw new RangeError(`its command has ${size} bytes, and the limit is ${PAYLOAD_MAX}`);
-  return isDate(when) ? { ...timer, atMs: dueMsOf(when) } : { ...timer, afterMs: millisecondsOf(when) };
+  const at = asDate(when);
+  return at ? { ...timer, atMs: dueMsOf(at) } : { ...timer, afterMs: millisecondsOf(when) };
 }
 
 /** @internal */

@@ -10,7 +10,7 @@ import { type CommandPart, checkAlone, encodeParts } from "./parts.js";
 import { type Schema, show } from "./schema.js";
 import { checkOptions, strictly } from "./slips.js";
 import { type StepContext, StepFunction, type StepOptions, labelOf, lengthOf } from "./step.js";
-import { type Duration, dueMsOf, isDate, millisecondsOf } from "./timers.js";
+import { type Duration, type PointInTime, asDate, dueMsOf, millisecondsOf } from "./timers.js";
 import { transactionOf } from "./together.js";
 import { type Call, Kind } from "./wire.js";
 
@@ -103,7 +103,7 @@ export interface DurableTools {
    *
    * @example await sleep("trial", { days: 14 });
    */
-  readonly sleep: (name: string, length: number | Duration | Date) => Promise<void>;
+  readonly sleep: (name: string, length: number | Duration | PointInTime) => Promise<void>;
   /**
    * Resolves with the entity's first event that has one of these names, even if it came before the call, or with
    * `undefined` at the timeout. Rejects with `EntityNotFound` if the entity is deleted. Meanwhile the run needs no
@@ -205,10 +205,11 @@ function togetherOf(given: readonly CommandPart[], options: Options): Call {
   return transactionOf(parts);
 }
 
-function sleepOf(name: string, length: number | Duration | Date): Request {
+function sleepOf(name: string, length: number | Duration | PointInTime): Request {
   if (typeof name !== "string") throw new TypeError('sleep: expected a name first, as in sleep("pause", 1000)');
   const place = `sleep "${labelOf("sleep", "a name", name)}"`;
-  if (isDate(length)) return { kind: "sleep", name, durationMs: 0, untilMs: dueMsOf(length, `${place}: `) };
+  const until = asDate(length);
+  if (until) return { kind: "sleep", name, durationMs: 0, untilMs: dueMsOf(until, `${place}: `) };
   const ms = typeof length === "number" ? Math.max(0, length) : about(place, () => millisecondsOf(length));
   return { kind: "sleep", name, durationMs: about(place, () => Math.max(1, millisecondsOf({ ms }))), untilMs: 0 };
 }

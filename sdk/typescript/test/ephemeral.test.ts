@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { aggregate, processManager, t } from "troupe";
+import { Client } from "troupe/browser";
 import { startNode } from "troupe/testing";
 
 const bell = aggregate("bell", {
@@ -38,6 +39,27 @@ void test("timers fire at their own times, and all that follows is done", async 
     await node.stop();
   }
   await assert.rejects(node.idle(), { message: /has stopped/ });
+});
+
+void test("sleeps, the clock, a start and a read of the past take Temporal's values", async () => {
+  const day = Temporal.Duration.from({ hours: 24 });
+  const start = Temporal.Now.instant().subtract(day);
+  const late = processManager("late", { start }).on(account, {
+    Noted: async (event, { sleep, send }) => {
+      if (event.day !== 0) return;
+      await sleep("for", day);
+      await sleep("until", start.add({ hours: 96 }));
+      await send(account, "log", "Note", { day: 3 });
+    },
+  });
+  await using node = await startNode([account, late], { timeoutMs: 120_000 });
+  await node.client.send(account, "log", "Note", { day: 0 });
+  const atTime = (await node.advance(day.add(day))).toTemporalInstant();
+  await node.advance(day.add(day));
+  for (const client of [node.client, new Client({ url: node.http })]) {
+    assert.deepEqual((await client.state(account, "log")).state.days, [0, 3]);
+    assert.deepEqual((await client.state(account, "log", { atTime })).state.days, [0]);
+  }
 });
 
 void test("a number that t.json would round is rejected in a command", async () => {

@@ -42,6 +42,21 @@ test("mistakes in timers are named", () => {
   fails(/more than 1000 timers and effects/, () => clearing(1001));
 });
 
+test("a Temporal duration or instant means the same as a plain duration or a Date", () => {
+  const dueMs = (when: Temporal.Duration | Temporal.Instant) =>
+    doing(({ timer }) => timer("t", when, "Do")).timers[0].at.getTime() - START;
+  const soon = Temporal.Instant.fromEpochMilliseconds(START + HOUR);
+  assert.equal(dueMs(soon), HOUR);
+  assert.equal(dueMs(Temporal.Duration.from("P1W1DT1H1M1.0011S")), 193 * HOUR + 61_002);
+  assert.equal(dueMs(Temporal.Duration.from("PT0S")), 0);
+  for (const text of ["P1M", "P1Y"]) fails(/have no fixed length, found P1/, () => dueMs(Temporal.Duration.from(text)));
+  fails(/at least 0/, () => dueMs(Temporal.Duration.from("-PT1H")));
+  const set = () => doing(({ timer }) => timer("t", { hours: 1 }, "Do"));
+  assert.equal(set().after(soon).timers[0].at.getTime(), START + 2 * HOUR);
+  assert.equal(set().after(Temporal.Duration.from("PT2H")).timers[0].at.getTime(), START + 3 * HOUR);
+  given(alarm).andEffect({ url, within: Temporal.Duration.from("P1W"), timeout: Temporal.Duration.from("PT5S") });
+});
+
 test("mistakes in effects are named", () => {
   const urls = ["mail.example", "ftp://a/", "http://", "http://a:70000/"];
   const cases: [RegExp, object][] = [
