@@ -7,7 +7,6 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "cmd/suggest.h"
 #include "cmd/text.h"
 #include "cmd/troupe/access/endpoint.h"
 #include "cmd/troupe/access/escape.h"
@@ -16,6 +15,7 @@
 #include "proto/validate.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
+#include "runtime/base/suggest.h"
 
 #define NAMES_MAX 256u
 #define NOTICE_MS 400u
@@ -144,7 +144,7 @@ static const char *nearest_in(const Troupe__TypeList *list, const struct troupe_
 		}
 		word = call->name;
 	}
-	const char *near = cmd_suggest(word, names);
+	const char *near = rt_suggest(word, names);
 	return near != NULL && strcmp(near, word) != 0 ? near : NULL;
 }
 

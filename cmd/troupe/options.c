@@ -5,9 +5,9 @@
 #include <stddef.h>
 #include <string.h>
 
-#include "cmd/suggest.h"
 #include "cmd/troupe/flags.h"
 #include "proto/token.h"
+#include "runtime/base/suggest.h"
 
 #define DEFAULT_TIMEOUT_MS 10000u
 #define NAMES_MAX          64u
@@ -114,7 +114,7 @@ static rt_err unknown_flag(
 	snprintf(name, sizeof(name), "%.*s", (int)size, word + 2);
 	const char *of = command != NULL ? command->name : "troupe";
 	return rt_errinfo_set(info, RT_E_INVAL, "%s has no option --%s%s", of, name,
-		cmd_suggest_hint(name, names, "--").text);
+		rt_suggest_hint(name, names, "--").text);
 }
 
 /* Reports a word that is no verb of `group`, or no first word of a command if `group` is NULL. */
@@ -143,7 +143,7 @@ static rt_err unknown_command(const char *group, const char *word, struct rt_err
 		}
 	}
 	return rt_errinfo_set(info, RT_E_INVAL, "unknown command \"%s%.60s\"%s", prefix, word,
-		cmd_suggest_hint(word, names, prefix).text);
+		rt_suggest_hint(word, names, prefix).text);
 }
 
 /* Reads the flag at argv[*at] and moves past it and its value. */

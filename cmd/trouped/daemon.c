@@ -10,7 +10,6 @@
 #include "actors/call/operations.h"
 #include "actors/catalog/personal.h"
 #include "actors/system/progress.h"
-#include "cmd/suggest.h"
 #include "cmd/trouped/consumers/consumers.h"
 #include "cmd/trouped/shutdown.h"
 #include "persistence/files.h"
@@ -21,6 +20,7 @@
 #include "runtime/base/budget.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/random.h"
+#include "runtime/base/suggest.h"
 #include "sharding/cluster/cluster.h"
 
 #define LOCAL_CONNECTIONS 1024u
@@ -352,7 +352,7 @@ static rt_err no_projection(
 	return rt_errinfo_set(info, RT_E_INVAL,
 		"projection: no built-in application or module has a projection called "
 		"\"%.60s\"%s",
-		name, cmd_suggest_hint(name, names, "").text);
+		name, rt_suggest_hint(name, names, "").text);
 }
 
 /* Checks --projection before the store is opened, so that a mistake is reported at once. */

@@ -3,11 +3,11 @@
 
 #include <math.h>
 
-#include "cmd/suggest.h"
 #include "cmd/troupe/bench/number.h"
 #include "proto/utf8.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/duration.h"
+#include "runtime/base/suggest.h"
 #include "runtime/base/text.h"
 
 #define CALLERS_MAX  65536u
@@ -250,7 +250,7 @@ static rt_err plan_find(const char *name, enum setting *out, struct rt_errinfo *
 		}
 	}
 	return rt_errinfo_set(info, RT_E_INVAL, "a plan has no setting \"%.40s\"%s", name,
-		cmd_suggest_hint(plain, names, "").text);
+		rt_suggest_hint(plain, names, "").text);
 }
 
 static rt_err plan_set(

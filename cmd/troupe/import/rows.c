@@ -7,12 +7,12 @@
 #include <stdlib.h>
 #include <strings.h>
 
-#include "cmd/suggest.h"
 #include "cmd/troupe/import/split.h"
 #include "proto/utf8.h"
 #include "runtime/base/array.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/hash.h"
+#include "runtime/base/suggest.h"
 #include "runtime/base/text.h"
 
 #define TITLE_LINES  50u /* how many lines are searched for the header */
@@ -91,7 +91,7 @@ static void rows_notice_column(struct tr_rows *rows, struct rt_bytes name)
 		snprintf(word, sizeof(word), "%.*s", RT_BYTES_ARG(name));
 		rows->noticed[rows->notice_count++] = hash;
 		tr_diagnostics_notice(rows->report, rows->line, "ignoring the column %s%s",
-			tr_found_of(name).text, cmd_suggest_hint(word, column_names, "").text);
+			tr_found_of(name).text, rt_suggest_hint(word, column_names, "").text);
 	}
 }
 

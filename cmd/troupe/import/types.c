@@ -7,7 +7,6 @@
 #include "actors/call/sweep_calls.h"
 #include "actors/catalog/catalog.h"
 #include "actors/catalog/releases.h"
-#include "cmd/suggest.h"
 #include "cmd/text.h"
 #include "cmd/troupe/import/respell.h"
 #include "cmd/troupe/import/values.h"
@@ -19,6 +18,7 @@
 #include "runtime/base/array.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/hash.h"
+#include "runtime/base/suggest.h"
 #include "runtime/base/text.h"
 
 #define PROBE_ID  "$import" /* the id of the entity to which types_probe sends its empty import */
@@ -225,7 +225,7 @@ static rt_err types_fail_name(
 	}
 	snprintf(word, sizeof(word), "%.*s", RT_BYTES_ARG(name));
 	return rt_errinfo_set(info, RT_E_INVAL, "event: expected an event of %s, found %s%s",
-		declared->name, tr_found_of(name).text, cmd_suggest_hint(word, names, "").text);
+		declared->name, tr_found_of(name).text, rt_suggest_hint(word, names, "").text);
 }
 
 static rt_err types_check_version(

@@ -2,11 +2,11 @@
  * replays the stored events of each aggregate type through them (rehearsal.h). */
 #include <unistd.h>
 
-#include "cmd/suggest.h"
 #include "cmd/troupe/commands.h"
 #include "cmd/troupe/rehearse/replay.h"
 #include "cmd/troupe/terminal.h"
 #include "runtime/base/file.h"
+#include "runtime/base/suggest.h"
 
 #define LISTED_USUALLY 100u
 
@@ -82,7 +82,7 @@ static bool rehearse_check_types(struct tr_rehearsal *rehearsal)
 		names[i] = program->hello->types[i]->name;
 	}
 	for (uint32_t i = 0; i < wanted->count; i++) {
-		const char *near = cmd_suggest(wanted->at[i], names);
+		const char *near = rt_suggest(wanted->at[i], names);
 		if (tr_program_type(program, wanted->at[i]) == NULL) {
 			tr_rehearsal_fail(rehearsal, TR_USAGE,
 				"--type: the program does not serve \"%.60s\"; it serves %s%s",

@@ -10,7 +10,6 @@
 
 #include "cmd/settings/config_file.h"
 #include "cmd/settings/values.h"
-#include "cmd/suggest.h"
 #include "cmd/trouped/config/config_table.h"
 #include "cmd/trouped/config/listen_addresses.h"
 #include "cmd/trouped/config/node_roles.h"
@@ -21,6 +20,7 @@
 #include "runtime/base/budget.h"
 #include "runtime/base/duration.h"
 #include "runtime/base/memory.h"
+#include "runtime/base/suggest.h"
 #include "runtime/base/text.h"
 #include "sharding/cluster/cluster.h"
 
@@ -35,7 +35,7 @@ static const struct td_setting *config_find(const char *name, size_t size)
 	return NULL;
 }
 
-static struct cmd_hint config_suggest(const char *name, bool in_file)
+static struct rt_hint config_suggest(const char *name, bool in_file)
 {
 	const char *names[TD_SETTINGS_MAX + 1];
 	size_t count = 0;
@@ -46,7 +46,7 @@ static struct cmd_hint config_suggest(const char *name, bool in_file)
 		}
 	}
 	names[count] = NULL;
-	return cmd_suggest_hint(name, names, in_file ? "" : "--");
+	return rt_suggest_hint(name, names, in_file ? "" : "--");
 }
 
 static rt_err config_set_duration(const struct td_setting *setting, uint64_t *field,

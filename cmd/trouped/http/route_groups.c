@@ -5,7 +5,7 @@
 #include <strings.h>
 
 #include "cmd/applications.h"
-#include "cmd/suggest.h"
+#include "runtime/base/suggest.h"
 
 /* The group names, in the order of their bits in enum td_group. */
 static const char *const names[] = {"application", "v1", "operations", "pages", "examples", NULL};
@@ -33,7 +33,7 @@ rt_err td_groups_read(const char *const *words, uint32_t *out, struct rt_errinfo
 			return rt_errinfo_set(info, RT_E_INVAL,
 				"routes: there is no group \"%.60s\"; there are application, v1, "
 				"operations, pages and examples%s",
-				*words, cmd_suggest_hint(*words, names, "").text);
+				*words, rt_suggest_hint(*words, names, "").text);
 		}
 		*out |= group;
 	}

@@ -1,5 +1,5 @@
 /* Threads: one. */
-#include "cmd/suggest.h"
+#include "runtime/base/suggest.h"
 #include "tests/support/test.h"
 
 static const char *const words[] = {
@@ -8,26 +8,26 @@ static const char *const words[] = {
 static void finds_a_slip_of_the_finger(void **state)
 {
 	(void)state;
-	assert_string_equal(cmd_suggest("sned", words), "send");
-	assert_string_equal(cmd_suggest("evnets", words), "events");
-	assert_string_equal(cmd_suggest("Query", words), "query");
-	assert_string_equal(cmd_suggest("descibe", words), "describe");
-	assert_string_equal(cmd_suggest("stat", words), "state");
-	assert_string_equal(cmd_suggest("verfiy", words), "verify");
+	assert_string_equal(rt_suggest("sned", words), "send");
+	assert_string_equal(rt_suggest("evnets", words), "events");
+	assert_string_equal(rt_suggest("Query", words), "query");
+	assert_string_equal(rt_suggest("descibe", words), "describe");
+	assert_string_equal(rt_suggest("stat", words), "state");
+	assert_string_equal(rt_suggest("verfiy", words), "verify");
 }
 
 static void is_silent_about_something_else(void **state)
 {
 	(void)state;
-	assert_null(cmd_suggest("bananas", words));
-	assert_null(cmd_suggest("x", words));
-	assert_null(cmd_suggest("", words));
+	assert_null(rt_suggest("bananas", words));
+	assert_null(rt_suggest("x", words));
+	assert_null(rt_suggest("", words));
 	char endless[200];
 	for (size_t i = 0; i < sizeof(endless) - 1; i++) {
 		endless[i] = 'a';
 	}
 	endless[sizeof(endless) - 1] = '\0';
-	assert_null(cmd_suggest(endless, words));
+	assert_null(rt_suggest(endless, words));
 }
 
 int main(void)

@@ -1,5 +1,5 @@
 /* suggest.c - finds the closest known word to a mistyped one, by edit distance. */
-#include "cmd/suggest.h"
+#include "runtime/base/suggest.h"
 
 #include <ctype.h>
 #include <stdint.h>
@@ -43,7 +43,7 @@ static unsigned suggest_distance(const char *a, size_t a_size, const char *b, si
 	return last[b_size];
 }
 
-const char *cmd_suggest(const char *word, const char *const *words)
+const char *rt_suggest(const char *word, const char *const *words)
 {
 	size_t size = strlen(word);
 	if (size == 0 || size > WORD_MAX) {
@@ -65,10 +65,10 @@ const char *cmd_suggest(const char *word, const char *const *words)
 	return best;
 }
 
-struct cmd_hint cmd_suggest_hint(const char *word, const char *const *words, const char *prefix)
+struct rt_hint rt_suggest_hint(const char *word, const char *const *words, const char *prefix)
 {
-	struct cmd_hint hint = {""};
-	const char *near = cmd_suggest(word, words);
+	struct rt_hint hint = {""};
+	const char *near = rt_suggest(word, words);
 	if (near != NULL) {
 		snprintf(hint.text, sizeof(hint.text), "; did you mean %s%s?", prefix, near);
 	}
