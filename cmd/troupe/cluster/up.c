@@ -1,6 +1,7 @@
 /* up.c - troupe cluster up: runs a whole cluster on this machine, for experiments and tests. */
 #include <dirent.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <inttypes.h>
 #include <limits.h>
 #include <poll.h>
@@ -45,6 +46,7 @@ struct up {
 	struct up_node nodes[TR_NODES_MAX];
 	size_t count;
 	char urls[TR_NODES_MAX * URL_ROOM];
+	int lock;        /* the locked file in `dir`, or -1 */
 	int signals;     /* signalfd */
 	unsigned stops;  /* how many stop signals have arrived */
 	bool killed;     /* a node needed SIGKILL */
@@ -125,15 +127,54 @@ static rt_err up_assign_ports(struct up *up, struct rt_errinfo *info)
 	return RT_OK;
 }
 
+/* Keeps the data out of a git repository that contains the directory. A failure does no harm. */
+static void up_write_gitignore(const struct up *up)
+{
+	char path[PATH_MAX];
+	snprintf(path, sizeof(path), "%s/.gitignore", up->dir);
+	FILE *file = fopen(path, "wxe");
+	if (file != NULL) {
+		(void)fputs("*\n", file);
+		(void)fclose(file);
+	}
+}
+
+/* Locks the directory until up->lock is closed. Unlike flock, a POSIX record lock tells which
+ * process holds it. Goes on without the lock if the file system has none. */
+static rt_err up_lock(struct up *up, struct rt_errinfo *info)
+{
+	char path[PATH_MAX];
+	struct flock lock = {.l_type = F_WRLCK, .l_whence = SEEK_SET};
+	snprintf(path, sizeof(path), "%s/.lock", up->dir);
+	up->lock = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0666);
+	if (up->lock < 0) {
+		return rt_errinfo_set(info, RT_E_IO, "cannot create %s: %m", path);
+	}
+	if (fcntl(up->lock, F_SETLK, &lock) == 0 || fcntl(up->lock, F_GETLK, &lock) != 0 ||
+		lock.l_type == F_UNLCK) {
+		return RT_OK;
+	}
+	if (lock.l_pid <= 0) { /* The process is in another PID namespace, or on another machine. */
+		return rt_errinfo_set(
+			info, RT_E_EXISTS, "the cluster in %s is already running", up->dir);
+	}
+	return rt_errinfo_set(info, RT_E_EXISTS,
+		"the cluster in %s is already running; use it, or stop it with: kill %d", up->dir,
+		(int)lock.l_pid);
+}
+
 static rt_err up_prepare(struct up *up, struct rt_errinfo *info)
 {
 	tr_child_find_trouped(up->options->up.trouped, up->trouped, sizeof(up->trouped));
-	if (mkdir(up->dir, 0777) != 0 && errno != EEXIST) {
+	if (mkdir(up->dir, 0777) == 0) {
+		up_write_gitignore(up); /* An existing directory may have files of the user. */
+	} else if (errno != EEXIST) {
 		return rt_errinfo_set(info, RT_E_IO, "cannot create %s: %m", up->dir);
 	}
 	for (size_t i = 0; i < up->count; i++) {
 		RT_TRY(name_node(up, (uint8_t)(i + 1), &up->nodes[i], info));
 	}
+	RT_TRY(up_lock(up, info));
 	warn_of_others(up);
 	return up_assign_ports(up, info);
 }
@@ -517,11 +558,15 @@ enum tr_exit tr_cluster_up(const struct tr_options *options)
 	up->options = options;
 	up->dir = options->up.dir != NULL ? options->up.dir : "./cluster";
 	up->count = count;
+	up->lock = -1;
 	enum tr_exit code = TR_USAGE;
 	if (up_prepare(up, &info) == RT_OK) {
 		code = up_run(up);
 	} else {
 		tr_terminal_error("%s", info.text);
+	}
+	if (up->lock >= 0) {
+		close(up->lock);
 	}
 	free(up);
 	return code;
