@@ -113,6 +113,15 @@ class Shop(unittest.TestCase):
         return [one["text"] for one in self.web.get("/v1/status").body.get("troubles", [])
                 if one["kind"] == "process_stopped"]
 
+    def test_a_run_that_differs_names_the_causes_and_the_log_does_not_offer_to_skip(self) -> None:
+        position = place(self.web, "1", "changed")
+        until(self, lambda: "differs" in run_of(self.web, "1")["reason"])
+        self.assertRegex(run_of(self.web, "1")["reason"],
+                         "now asks for .*code has changed.*random values or the clock.* in a step.*continue.*skip")
+        until(self, lambda: any("random values or the clock" in alert for alert in self.alerts()))
+        until(self, lambda: "troupe process runs checkout " + position in self.node.log())
+        self.assertNotIn("process skip", self.node.log())
+
     def test_each_stuck_order_shows_why_and_can_be_helped(self) -> None:
         positions = get_stuck(self, self.node, self.web)
         self.assertEqual(self.ids(), sorted(positions))

@@ -210,16 +210,26 @@ static void replay_differ(struct ac_run *run, struct ac_op *now, struct ac_op *b
 			added, missing, ac_run_label(run, label));
 		return;
 	}
+	const bool has_raced = ((now->row.flags | before->row.flags) & AC_FLAG_FOREIGN) != 0 &&
+			       run->head.release == run->session->release;
+	/* The alert cuts this text at ". Deploy the earlier code", and the console at " If the run
+	 * stays halted". */
 	ac_run_halt(run, true,
-		"this run differs from an earlier one: it has %s, which %s, where that had %s, "
-		"which may have taken effect. %s, or %s: troupe process continue %s, or leave out "
-		"the rest of the event: troupe process skip %s",
-		added, is_done ? "is done" : "is held back", missing,
-		((now->row.flags | before->row.flags) & AC_FLAG_FOREIGN) != 0 &&
-				run->head.release == run->session->release
-			? "Move the function's own timers and I/O into sleeps and steps"
-			: "Deploy the earlier code",
-		is_done ? "accept both" : "do both", ac_run_label(run, label), label);
+		"this run differs from an earlier one: it now asks for %s, but earlier it asked "
+		"for %s. "
+		"The earlier operation may have taken effect, and the new one %s. %s. If the run "
+		"stays "
+		"halted, either %s with troupe process continue %s, or drop its remaining work "
+		"with "
+		"troupe process skip %s",
+		added, missing, is_done ? "is done" : "has not started",
+		has_raced ? "Move the function's own timers, I/O, random values and reads of the "
+			    "clock into sleeps and steps"
+			  : "Deploy the earlier code if the code has changed. If the function uses "
+			    "random "
+			    "values or the clock, get them in a step, which records its result",
+		is_done ? "accept both operations" : "start the new operation too",
+		ac_run_label(run, label), label);
 }
 
 /* ---- claims ---- */

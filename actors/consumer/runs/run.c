@@ -232,8 +232,8 @@ static void run_log_halt(const struct ac_run *run)
 		(manager->logged_ms > now_ms ? manager->logged_ms : now_ms) + LOGGED_EVERY_MS;
 	ac_pid_split(run->entity->pid, &type, &id);
 	rt_log(RT_LOG_ERROR, "runs",
-		"%s stops at %u:%llu, %.*s/%.*s event %llu (%s); troupe process list has the "
-		"error, and troupe process skip %s %u:%llu leaves that event out",
+		"%s stops at %u:%llu, %.*s/%.*s event %llu (%s); the run is retried, and "
+		"troupe process runs %s %u:%llu shows the cause and what to do",
 		manager->name, shard, offset, RT_BYTES_ARG(type), RT_BYTES_ARG(id),
 		(unsigned long long)run->head.seq, run->head.event, RT_SHELL_QUOTE(manager->name),
 		shard, offset);

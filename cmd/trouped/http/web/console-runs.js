@@ -67,7 +67,8 @@ const times = (run) => el("div", {class: "when"}, "Since ", moment(run.timeMs), 
 
 // The node's advice for a difference names commands, for which the card has buttons. Its times are in UTC.
 function reason(run) {
-	const text = run.differs ? run.reason.replace(/(\. Deploy the earlier code),.*$/s, "$1, or else continue or skip the run.") : run.reason;
+	const text = run.differs ? run.reason.replace(/( If the run stays halted,).*$/s, "$1 continue or skip it.")
+		.replace(/(\. Deploy the earlier code),.*$/s, "$1, or else continue or skip the run.") : run.reason;
 	const parts = text.split(/(?<=until )(\d{4}-\d\d-\d\dT[\d:.]+Z)/).map((part, i) => i % 2 === 1 && Date.parse(part) ? moment(Date.parse(part)) : part);
 	return text && el("p", {class: toneOf(run) === "bad" ? "reason bad" : "reason"}, ...parts);
 }
