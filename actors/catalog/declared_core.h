@@ -77,6 +77,8 @@ struct ac_registry {
 	void *modules[AC_TYPES_MAX]; /* handles from dlopen */
 	uint32_t module_count;
 	const char *const *sender_kinds; /* see personal.h */
+	bool expects_worker;             /* see first_worker.h */
+	_Atomic bool worker_wait_ended;
 };
 
 /* ---- registry.c ---- */

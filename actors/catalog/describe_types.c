@@ -6,6 +6,7 @@
 #include "actors/catalog/never_alone.h"
 #include "actors/catalog/personal.h"
 #include "actors/catalog/releases.h"
+#include "actors/catalog/unknown_names.h"
 #include "proto/pack.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/arena.h"
@@ -218,7 +219,7 @@ void ac_registry_describe(const struct ac_registry *registry, struct ac_call *ca
 	if (call->in.type.size > 0) {
 		type = ac_registry_known(registry, call->in.type);
 		if (type == NULL || ac_release_all_dropped(registry, type)) {
-			ac_call_no_type(call, true);
+			ac_unknown_type_fail(registry, call, true);
 			return;
 		}
 	}

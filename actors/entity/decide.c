@@ -9,6 +9,7 @@
 #include "actors/call/timer_calls.h"
 #include "actors/call/together_calls.h"
 #include "actors/catalog/never_alone.h"
+#include "actors/catalog/unknown_names.h"
 #include "actors/entity/carry.h"
 #include "actors/entity/catalog_mark.h"
 #include "actors/entity/import_hold.h"
@@ -392,7 +393,7 @@ static void decision_make(struct ac_entity *entity, struct ac_call *call, const 
 	struct ac_host *host = entity->shard->host;
 	int index = ac_type_command(entity->type, call->in.name);
 	if (index < 0 && !ac_entity_is_builtin_command(call)) {
-		ac_reply_unknown_name(call, entity->aggregate->name);
+		ac_unknown_name_fail(entity->type, call);
 		ac_answer(host, call);
 		return;
 	}

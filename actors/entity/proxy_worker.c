@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "actors/catalog/unknown_names.h"
 #include "actors/entity/carry.h"
 #include "actors/entity/catalog_mark.h"
 #include "actors/entity/proxy.h"
@@ -230,7 +231,7 @@ static void proxy_without_reader(
 		.kind = command ? AC_MESSAGE_COMMAND : AC_MESSAGE_QUERY, .name = call->in.name};
 	struct pr_buffer why = {0};
 	if (search->fit.writer == NULL) {
-		ac_reply_unknown_name(call, type);
+		ac_unknown_name_fail(search->reader, call);
 		ac_proxy_answer(proxy, ac_calls_take(&proxy->calls), false);
 		return;
 	}

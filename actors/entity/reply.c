@@ -2,6 +2,7 @@
 #include "actors/entity/reply.h"
 
 #include "actors/call/content_hash.h"
+#include "actors/catalog/unknown_names.h"
 #include "actors/module/crash_blame.h"
 #include "proto/field.h"
 #include "proto/guess.h"
@@ -235,7 +236,7 @@ bool ac_query(struct ac_host *host, const struct ac_type *type, const void *stat
 	ac_count(&host->count.queries, 1);
 	call->out.seq = seq;
 	if (index < 0) {
-		ac_reply_unknown_name(call, aggregate->name);
+		ac_unknown_name_fail(type, call);
 		return false;
 	}
 	if (!ac_query_has_events(call, seq)) {

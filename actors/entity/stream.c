@@ -545,7 +545,7 @@ static const char *read_events_request(struct ac_waiter *waiter)
 	Troupe__ReadHistory *request =
 		pr_validate_unpack(&troupe__read_history__descriptor, NULL, payload);
 	if (request == NULL) {
-		return "payload is not a ReadHistory, which is always protobuf";
+		return "payload is not a ReadEvents, which is always protobuf";
 	}
 	waiter->from_seq = request->from_seq == 0 ? 1 : request->from_seq;
 	waiter->wait_ms = request->wait_ms < WAIT_MAX_MS ? request->wait_ms : WAIT_MAX_MS;

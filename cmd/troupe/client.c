@@ -11,13 +11,9 @@
 #include "cmd/troupe/access/endpoint.h"
 #include "cmd/troupe/access/escape.h"
 #include "cmd/troupe/terminal.h"
-#include "proto/troupe.pb-c.h"
-#include "proto/validate.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
-#include "runtime/base/suggest.h"
 
-#define NAMES_MAX 256u
 #define NOTICE_MS 400u
 
 static _Atomic uint64_t failures;
@@ -123,50 +119,6 @@ enum tr_exit tr_exit_of(int code)
 	}
 }
 
-/* Returns the known name that is nearest to the call's type or, if that type exists, to the call's
- * command or query. Returns NULL if no name is near, or if the call's names are all known. */
-static const char *nearest_in(const Troupe__TypeList *list, const struct troupe_call *call)
-{
-	const char *names[NAMES_MAX + 1] = {NULL};
-	const char *word = call->type;
-	const Troupe__AggregateType *known = NULL;
-	for (size_t i = 0; i < list->n_types; i++) {
-		known = strcmp(list->types[i]->name, call->type) == 0 ? list->types[i] : known;
-	}
-	for (size_t i = 0; known == NULL && i < list->n_types && i < NAMES_MAX; i++) {
-		names[i] = list->types[i]->name;
-	}
-	if (known != NULL && call->name != NULL) {
-		const bool query = call->kind == TROUPE_QUERY;
-		const size_t count = query ? known->n_queries : known->n_commands;
-		for (size_t i = 0; i < count && i < NAMES_MAX; i++) {
-			names[i] = (query ? known->queries : known->commands)[i]->name;
-		}
-		word = call->name;
-	}
-	const char *near = rt_suggest(word, names);
-	return near != NULL && strcmp(near, word) != 0 ? near : NULL;
-}
-
-/* Writes "; did you mean ...?" for the part of the call that the node does not know, if a known
- * name is similar. */
-static void cli_call_suggest(
-	struct troupe_client *client, const struct troupe_call *call, char *out, size_t capacity)
-{
-	const struct troupe_call types = {.kind = TROUPE_TYPES, .expected = -1};
-	struct troupe_answer answer;
-	if (troupe_client_call(client, &types, &answer) == TROUPE_OK) {
-		Troupe__TypeList *list = pr_validate_unpack(
-			&troupe__type_list__descriptor, NULL, tr_payload(&answer));
-		const char *near = list != NULL ? nearest_in(list, call) : NULL;
-		if (near != NULL) {
-			snprintf(out, capacity, "; did you mean %s?", near);
-		}
-		troupe__type_list__free_unpacked(list, NULL);
-	}
-	troupe_answer_free(&answer);
-}
-
 void tr_client_denied(int code, const char *why)
 {
 	tr_terminal_error("%s: %s", troupe_code_name(code), why);
@@ -177,10 +129,8 @@ void tr_client_denied(int code, const char *why)
 	}
 }
 
-static void cli_call_explain(const struct tr_options *options, struct troupe_client *client,
-	const struct troupe_call *call, const struct troupe_answer *answer)
+static void cli_call_explain(const struct tr_options *options, const struct troupe_answer *answer)
 {
-	char hint[128] = "";
 	const char *text = answer->error != NULL ? answer->error : "";
 	if (answer->code == TROUPE_E_CONNECT && strncmp(text, "tls+", 4) == 0) {
 		tr_terminal_error("no node answered: %s", text);
@@ -196,23 +146,19 @@ static void cli_call_explain(const struct tr_options *options, struct troupe_cli
 		tr_client_denied(answer->code, text);
 		return;
 	}
-	if (answer->code == TROUPE_NOT_FOUND && call->kind <= TROUPE_TYPES && call->type != NULL) {
-		cli_call_suggest(client, call, hint, sizeof(hint));
-	}
 	char name[40];
 	snprintf(name, sizeof(name), "%s", troupe_code_name(answer->code));
 	for (char *c = strchr(name, '_'); c != NULL; c = strchr(c, '_')) {
 		*c = ' ';
 	}
-	tr_terminal_error("%s%s%s%s", name, text[0] != '\0' ? ": " : "", text, hint);
+	tr_terminal_error("%s%s%s", name, text[0] != '\0' ? ": " : "", text);
 }
 
-enum tr_exit tr_client_report(const struct tr_options *options, struct troupe_client *client,
-	const struct troupe_call *call, const struct troupe_answer *answer)
+enum tr_exit tr_client_report(const struct tr_options *options, const struct troupe_answer *answer)
 {
 	enum tr_exit code = tr_exit_of(answer->code);
 	if (code != TR_DONE && code != TR_REFUSED) {
-		cli_call_explain(options, client, call, answer);
+		cli_call_explain(options, answer);
 		failures++;
 	}
 	return code;
@@ -245,7 +191,7 @@ enum tr_exit tr_client_call(const struct tr_options *options, struct troupe_clie
 	const struct troupe_call *call, struct troupe_answer *out)
 {
 	cli_call(&options->metadata, client, call, out);
-	return tr_client_report(options, client, call, out);
+	return tr_client_report(options, out);
 }
 
 enum tr_exit tr_client_call_once(

@@ -61,8 +61,7 @@ enum tr_exit tr_client_has_feature(
 json_t *tr_client_try(const struct tr_options *options, const struct troupe_call *call);
 /* Prints the error and returns the exit code as tr_client_call does, for a response that has
  * already arrived. */
-enum tr_exit tr_client_report(const struct tr_options *options, struct troupe_client *client,
-	const struct troupe_call *call, const struct troupe_answer *answer);
+enum tr_exit tr_client_report(const struct tr_options *options, const struct troupe_answer *answer);
 /* Returns how many failed calls have been reported so far. */
 uint64_t tr_client_failures(void);
 /* Reports a malformed response, and returns TR_UNAVAILABLE. */

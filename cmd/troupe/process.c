@@ -327,7 +327,7 @@ static enum tr_exit cli_process_find(
 	}
 	int answered = troupe_client_call(client, &call, &answer);
 	bool unknown = answered == TROUPE_NOT_FOUND || answered == TROUPE_BAD_REQUEST;
-	enum tr_exit code = unknown ? TR_DONE : tr_client_report(options, client, &call, &answer);
+	enum tr_exit code = unknown ? TR_DONE : tr_client_report(options, &answer);
 	json_t *listing =
 		answered == TROUPE_OK ? cmd_json_parse(answer.payload, answer.payload_size) : NULL;
 	const json_t *first = json_array_get(json_object_get(listing, PR_FIELD(consumers)), 0);

@@ -178,9 +178,7 @@ static enum tr_exit runs_call_make(struct runs_call *call, json_t **out)
 	} else if (!call->quiet && code == TR_REFUSED) {
 		tr_terminal_error("refused: %s", answer.error);
 	} else if (!call->quiet) {
-		/* Leave out the call's type, so that the error gets no "did you mean" hint. */
-		(void)tr_client_report(
-			call->options, client, &(struct troupe_call){.kind = call->kind}, &answer);
+		(void)tr_client_report(call->options, &answer);
 	}
 	troupe_answer_free(&answer);
 	troupe_client_close(client);

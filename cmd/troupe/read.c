@@ -288,7 +288,7 @@ static enum tr_exit check_type(const struct reading *reading)
 	if (call.type != NULL &&
 		troupe_client_call(reading->client, &call, &answer) == TROUPE_NOT_FOUND &&
 		!read_has_events(reading->client, call)) {
-		code = tr_client_report(reading->options, reading->client, &call, &answer);
+		code = tr_client_report(reading->options, &answer);
 	}
 	troupe_answer_free(&answer);
 	return code;
@@ -314,7 +314,7 @@ static enum tr_exit read_all(struct reading *reading)
 			troupe_answer_free(&answer);
 			read_call(reading, &answer);
 		}
-		code = tr_client_report(reading->options, reading->client, &reading->call, &answer);
+		code = tr_client_report(reading->options, &answer);
 		if (code == TR_DONE) {
 			code = tr_check_after(reading->options, &answer);
 		}

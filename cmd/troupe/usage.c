@@ -115,7 +115,7 @@ static enum tr_exit usage_ask(
 	if (terminal) {
 		tr_terminal_clear_progress();
 	}
-	enum tr_exit code = tr_client_report(options, client, &call, &answer);
+	enum tr_exit code = tr_client_report(options, &answer);
 	json_t *usage =
 		code == TR_DONE ? cmd_json_parse(answer.payload, answer.payload_size) : NULL;
 	*complete = cmd_flag_of(usage, "complete");

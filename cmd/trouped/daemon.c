@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "actors/call/operations.h"
+#include "actors/catalog/first_worker.h"
 #include "actors/catalog/personal.h"
 #include "actors/system/progress.h"
 #include "cmd/trouped/consumers/consumers.h"
@@ -21,6 +22,7 @@
 #include "runtime/base/clock.h"
 #include "runtime/base/random.h"
 #include "runtime/base/suggest.h"
+#include "runtime/base/text.h"
 #include "sharding/cluster/cluster.h"
 
 #define LOCAL_CONNECTIONS 1024u
@@ -29,6 +31,9 @@ static rt_err fill_registry(struct td_daemon *server, struct rt_errinfo *info)
 {
 	bool examples = server->config.examples;
 	server->registry = ac_registry_new();
+	if (server->config.ephemeral && rt_text_getenv("TROUPE_DEV_NODE")[0] != '\0') {
+		ac_first_worker_await(server->registry);
+	}
 	ac_registry_set_sender_kinds(server->registry, td_issuers_names(server->issuers));
 	RT_TRY(cmd_applications_add(server->registry, examples, info));
 	RT_TRY(ac_registry_add(server->registry, &sh_cluster_aggregate, info));

@@ -8,6 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "actors/catalog/first_worker.h"
 #include "cmd/trouped/idle.h"
 #include "cmd/trouped/shutdown.h"
 #include "runtime/base/assert.h"
@@ -101,12 +102,17 @@ static bool ephemeral_read_line(char line[REQUEST_MAX])
 	return false;
 }
 
-void td_ephemeral_serve(const struct td_config *config, const char *url, const char *http)
+void td_ephemeral_serve(const struct td_config *config, const struct ac_registry *registry,
+	const char *url, const char *http)
 {
 	char line[REQUEST_MAX];
 	struct td_idle idle = {.url = url, .effects = config->effects.on};
 	ephemeral_respond(json_pack("{ss ss?}", "url", url, "http", http));
 	while (ephemeral_read_line(line)) {
+		if (strcmp(line, "worker ended") == 0) {
+			ac_first_worker_end_wait(registry);
+			continue;
+		}
 		struct rt_errinfo info = {0};
 		const rt_err err = ephemeral_run(&idle, line, &info);
 		if (err == RT_OK) {

@@ -84,7 +84,7 @@ static int daemon_serve(struct td_daemon *server)
 	if (server->config.ephemeral) {
 		char url[TD_URLS_BYTES];
 		td_daemon_own_url(server, url);
-		td_ephemeral_serve(&server->config, url,
+		td_ephemeral_serve(&server->config, server->registry, url,
 			server->gateway != NULL ? td_http_server_url(server->gateway) : NULL);
 		return td_shutdown_requested(NULL) ? td_shutdown_await() : EXIT_SUCCESS;
 	}

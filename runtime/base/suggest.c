@@ -53,7 +53,9 @@ const char *rt_suggest(const char *word, const char *const *words)
 	unsigned best_distance = (unsigned)(size < 4 ? 1 : size < 8 ? 2 : 3);
 	for (; *words != NULL; words++) {
 		size_t other = strlen(*words);
-		if (other > WORD_MAX) {
+		/* The distance is at least the difference in length. */
+		if (other > WORD_MAX || other > size + best_distance ||
+			size > other + best_distance) {
 			continue;
 		}
 		unsigned d = suggest_distance(word, size, *words, other);

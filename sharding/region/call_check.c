@@ -3,6 +3,7 @@
 #include "actors/call/inlet_calls.h"
 #include "actors/call/sweep_calls.h"
 #include "actors/catalog/features.h"
+#include "actors/catalog/unknown_names.h"
 #include "actors/consumer/process/gate.h"
 #include "actors/system/removal_log.h"
 #include "actors/system/stored_state.h"
@@ -213,7 +214,7 @@ bool sh_calls_check(const struct ac_registry *registry, uint32_t shard_count, st
 		return true;
 	} else if (!ac_type_name_is_good(call->in.type) && server < AC_BY_CONSUMERS &&
 		   ac_registry_find(registry, call->in.type) == NULL) {
-		ac_call_no_type(call, true);
+		ac_unknown_type_fail(registry, call, true);
 	} else if (!ac_id_is_good(call->in.id)) {
 		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST, AC_ID_NEEDS, PR_ID_MAX);
 	} else if (call->in.payload.size >

@@ -2,6 +2,8 @@
  * just have declared the type at another node, so such a call gets NOT_FOUND only after a read of
  * the catalog that began after the call arrived. */
 #include "actors/catalog/declared.h"
+#include "actors/catalog/first_worker.h"
+#include "actors/catalog/unknown_names.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/container.h"
 #include "sharding/region/region_core.h"
@@ -43,7 +45,9 @@ static void unknown_types_give_up(struct sh_region *region, struct ac_call *call
 		return;
 	}
 	call->in.type = unknown_types_of(region, call);
-	ac_call_no_type(call, sure);
+	if (!ac_first_worker_defer(region->host.codec.registry, call)) {
+		ac_unknown_type_fail(region->host.codec.registry, call, sure);
+	}
 	sh_calls_answer(region, call);
 }
 

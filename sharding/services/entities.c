@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "actors/catalog/unknown_names.h"
 #include "proto/json_load.h"
 #include "proto/pack.h"
 #include "runtime/base/assert.h"
@@ -204,7 +205,7 @@ static void entities_begin(void *arg, bool sure)
 	const uint32_t shards = sh_node_shard_count(page->node);
 	if (!ac_type_name_is_good(type) || ac_type_is_internal(type) ||
 		!ac_registry_has_events(sh_node_registry(page->node), type)) {
-		ac_call_no_type(page->call, sure);
+		ac_unknown_type_fail(sh_node_registry(page->node), page->call, sure);
 		entities_end(page);
 		return;
 	}

@@ -3,6 +3,7 @@
 #include <jansson.h>
 #include <stdio.h>
 
+#include "actors/catalog/unknown_names.h"
 #include "proto/json_load.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
@@ -169,7 +170,7 @@ static void request_refreshed(void *arg, bool sure)
 	if (request->call->in.kind == TROUPE__KIND__KIND_TYPES) {
 		ac_registry_describe(node->registry, request->call);
 		if (request->call->out.code == TROUPE__CODE__CODE_NOT_FOUND) {
-			ac_call_no_type(request->call, sure);
+			ac_unknown_type_fail(node->registry, request->call, sure);
 		}
 		request_end(request);
 		return;

@@ -6,6 +6,7 @@
  * closed. The session itself lives only on the other node. */
 #include "actors/call/operations.h"
 #include "actors/catalog/example_names.h"
+#include "actors/catalog/first_worker.h"
 #include "actors/catalog/shapes.h"
 #include "actors/entity/reply.h"
 #include "proto/buffer_fields.h"
@@ -77,6 +78,7 @@ static void greeting_end(void *arg, uint32_t code, const char *why)
 {
 	struct greeting *greeting = arg;
 	if (code == TROUPE__CODE__CODE_OK) {
+		ac_first_worker_end_wait(greeting->node->registry);
 		greeting_welcome(greeting);
 	} else {
 		/* Unlike ac_call_fail, this keeps a long reason whole. */

@@ -10,6 +10,7 @@ import time
 import unittest
 from pathlib import Path
 
+from nng_clients import nngcat, protoc
 from node import ROOT, troupe, trouped
 
 PATIENCE_S = 120
@@ -41,14 +42,15 @@ class Workspace(unittest.TestCase):
     def said(self):
         return "".join(path.read_text() for path in self.home.glob("log"))
 
-    def dev(self):
+    def dev(self, waits=True):
         with open(self.home / "log", "w") as log:
             process = subprocess.Popen(
                 [os.path.abspath(troupe()), "dev", self.program, "--", "--rpc", "tcp://127.0.0.1:0"],
                 cwd=self.project, env=self.env, stdin=subprocess.PIPE, stdout=log, stderr=log)
         self.addCleanup(process.communicate)
         self.addCleanup(process.terminate)
-        self.wait_for_worker(1)
+        if waits:
+            self.wait_for_worker(1)
         return process
 
     def wait_for_worker(self, number):
@@ -85,6 +87,33 @@ class Project(Workspace):
         self.assertEqual(self.add(6)["seq"], 1)
         dev.terminate()
         self.assertEqual((dev.wait(), list(self.temporary.iterdir())), (0, []))
+
+    def dev_with_held_worker(self, then=""):
+        """Starts a worker that waits for a line of input, and runs `then` before the program."""
+        self.troupe("init", "python")
+        source = self.project / self.source
+        source.write_text(f"input()\n{then}\n{source.read_text()}")
+        dev = self.dev(waits=False)
+        self.env["TROUPE_URL"], = self.until(lambda: re.findall(r"export TROUPE_URL=(\S+)\n", self.said()))
+        self.assertIn("CODE_UNAVAILABLE", self.ask_once("counter"))
+        return dev
+
+    def ask_once(self, type_):
+        request = protoc("--encode", "Batch", b'calls { type: "%s" id: "a" name: "Add" }' % type_.encode())
+        return protoc("--decode", "Answers", nngcat("--req", self.env["TROUPE_URL"], request).stdout).decode()
+
+    def test_a_command_waits_for_the_types_of_the_first_worker(self):
+        dev = self.dev_with_held_worker()
+        dev.stdin.write(b"go\n")
+        dev.stdin.flush()
+        self.assertEqual(self.add(1)["seq"], 1)
+        self.assertIn("CODE_NOT_FOUND", self.ask_once("other"))
+
+    def test_no_command_waits_for_a_first_worker_that_has_ended(self):
+        dev = self.dev_with_held_worker(then="raise SystemExit")
+        dev.stdin.write(b"go\n")
+        dev.stdin.flush()
+        self.until(lambda: "CODE_NOT_FOUND" in self.ask_once("counter"))
 
     def test_nothing_outlives_a_killed_dev(self):
         self.troupe("init", "python")

@@ -15,15 +15,19 @@ from manual import ROOT, Page, Reader, commands
 from node import Node, troupe, until, well_known_ports
 from safe import SafeNode
 from troupe_worker import Counter, Worker
+from web import Web
 
 HOW = "; send a troupe.Batch of calls in binary protobuf (`troupe proto` prints the messages"
 
 
+def bash_blocks(page: str) -> list[str]:
+    return [content for language, content, _ in Page(page).blocks if language == "bash"]
+
+
 def type_block(test: unittest.TestCase, reader: Reader, page: str) -> str:
-    """Types the page's one block in `bash`, which manuals.py leaves out, and returns what it has printed."""
-    block, = [content for language, content, _ in Page(page).blocks if language == "bash"]
+    """Types the page's blocks in `bash`, which manuals.py leaves out, and returns what they have printed."""
     shown = []
-    for command in commands(block):
+    for command in commands("\n".join(bash_blocks(page))):
         code, lines = reader.type(command.text)
         shown += lines
         test.assertEqual(code, 0, "\n".join([*shown, "$ " + command.text]))
@@ -50,7 +54,12 @@ class Readme(unittest.TestCase):
         self.assertRegex(shown, r"(?m)^Deposit +[1-9]")
         self.assertIn("  troupe bench", Path(reader.home, "cluster.log").read_text())
         self.assertEqual(Path(reader.home, "troupe.proto").read_text(), Path(ROOT, "proto/troupe.proto").read_text())
-        self.assertEqual(reader.type("kill $! && wait $!")[0], 0)
+        self.assertEqual(reader.type("git init -q && git status --short cluster/"), (0, []))
+        _, (first,) = reader.type("echo $!")
+        again = [line for command in commands(bash_blocks("README.md")[0]) for line in reader.type(command.text)[1]]
+        self.assertEqual(again, ["troupe: the cluster in ./cluster is already running; use it, or stop it with: kill "
+                                 + first])
+        self.assertEqual(reader.type(f"kill {first} && wait {first}")[0], 0)
 
 
 def protoc(option: str, message: str, data: bytes) -> bytes:
@@ -107,6 +116,26 @@ class WrongTries(unittest.TestCase):
         self.assert_bad(self.call(deposit + 'payload: "five"'), "must be protobuf of the message")
         self.assertNotIn("protobuf", self.call(deposit + """json: true payload: '{"amount": '"""))
         self.assert_bad(self.call('kind: KIND_FEED json: true payload: "{}"'), "always protobuf")
+
+    def test_a_request_for_events_is_told_the_message_that_the_proto_names(self) -> None:
+        self.assert_bad(self.call('kind: KIND_EVENTS type: "account" id: "a" payload: "{}"'), "is not a ReadEvents,")
+
+    def test_a_wrong_kind_or_a_near_miss_is_told_what_was_meant(self) -> None:
+        self.addCleanup(Worker(self.node.url, Counter()).close)
+        for fields, hint in (('type: "account" name: "Balance"', "that is a query, .* KIND_QUERY"),
+                             ('kind: KIND_QUERY type: "account" name: "Open"', "that is a command, .* KIND_COMMAND"),
+                             ('kind: KIND_QUERY type: "counter" name: "Add"', "that is a command"),
+                             ('type: "account" name: "deposit"', "did you mean Deposit"),
+                             ('type: "counter" name: "add"', "did you mean Add"),
+                             ('kind: KIND_QUERY type: "account" name: "Balanse"', "did you mean Balance"),
+                             ('type: "Account" name: "Open"', "did you mean account"),
+                             ('type: "countr" name: "Add"', "did you mean counter"),
+                             ('type: "clustr" name: "Add"', 'here"')):  # An internal type is not suggested.
+            with self.subTest(fields):
+                self.assertRegex(self.call('id: "a" json: true payload: "{}" ' + fields), "(?s)NOT_FOUND.*" + hint)
+        with Web(self.node) as web:
+            self.assertIn("that is a query", str(web.post("/v1/account/a/Balance", {}).body))
+            self.assertIn("did you mean account?", str(web.post("/v1/acount/a/Open", {}).body))
 
     def test_protobuf_for_a_type_of_workers_is_told_that_it_takes_json(self) -> None:
         self.addCleanup(Worker(self.node.url, Counter()).close)

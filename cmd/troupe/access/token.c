@@ -350,8 +350,7 @@ enum tr_exit tr_token_list(const struct tr_options *options)
 	/* The entity that stores the tokens exists only once the first token has been added. */
 	const bool none = troupe_client_call(client, &call, &answer) == TROUPE_NOT_FOUND &&
 			  strstr(answer.error, "has no events") != NULL;
-	const enum tr_exit code =
-		none ? TR_DONE : tr_client_report(options, client, &call, &answer);
+	const enum tr_exit code = none ? TR_DONE : tr_client_report(options, &answer);
 	json_t *reply = cmd_json_parse(answer.payload, answer.payload_size), *token;
 	size_t i;
 	json_array_foreach(json_object_get(reply, "tokens"), i, token)

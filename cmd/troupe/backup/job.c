@@ -51,7 +51,7 @@ static enum tr_exit backup_job_ask(
 			"a node's version does not support backups: upgrade all nodes first, or "
 			"copy the data directory of a stopped node");
 	}
-	return tr_client_report(job->options, job->client, call, out);
+	return tr_client_report(job->options, out);
 }
 
 /* ---- where the logs end ---- */

@@ -386,7 +386,7 @@ static enum tr_exit run_verdict(struct run *run)
 	fprintf(stderr, "troupe: %s: %s\ntroupe: the first call that failed: %s/%s %s\n",
 		run->options->url, troupe_code_name(answer.code), drawn.call.type, drawn.id,
 		drawn.call.name);
-	enum tr_exit code = tr_client_report(run->options, run->clients[0], &drawn.call, &answer);
+	enum tr_exit code = tr_client_report(run->options, &answer);
 	if (answer.code == TROUPE_NOT_FOUND && !run->plan->mix.load.at[0].json) {
 		tr_terminal_error(
 			"by default bench deposits to the example type account, which the "

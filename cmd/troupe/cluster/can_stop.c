@@ -43,7 +43,7 @@ static enum tr_exit stop_check_fetch(struct stop_check *check, struct tr_topolog
 		pr_buffer_str(&check->reasons, "\n");
 		code = TR_REFUSED;
 	} else if (code != TR_DONE) {
-		code = tr_client_report(check->options, check->client, &call, &answer);
+		code = tr_client_report(check->options, &answer);
 	} else {
 		code = tr_cluster_parse(&answer, out);
 	}

@@ -66,6 +66,8 @@ static pid_t dev_spawn(const char *const *argv, const int *input, const int *out
 	(void)signal(SIGPIPE, SIG_DFL);
 	if (input != NULL) {
 		(void)setsid(); /* Keep Ctrl-C from the node: the worker must stop first. */
+		/* NOLINTNEXTLINE(concurrency-mt-unsafe): the child has one thread. */
+		(void)setenv("TROUPE_DEV_NODE", "1", 1); /* see cmd/trouped/ephemeral.h */
 		(void)dup2(input[0], STDIN_FILENO);
 		(void)dup2(output[1], STDOUT_FILENO);
 	} else if (prctl(PR_SET_PDEATHSIG, SIGKILL) != 0 || getppid() != parent) {
@@ -323,6 +325,8 @@ static enum tr_exit dev_loop(struct dev *dev)
 			waitpid(dev->worker, &status, WNOHANG) > 0) {
 			dev->worker = 0;
 			was_killed = dev_was_killed(status);
+			/* Callers need not wait any longer for this worker's types. */
+			(void)dprintf(dev->node_input, "worker ended\n");
 			printf("troupe dev: the worker has ended. Save a file to run it again, or "
 			       "press Enter to start over with an empty node\n");
 		}

@@ -52,7 +52,7 @@ enum tr_exit tr_deleted_fetch(
 		/* Ignore a missing permission: the import's first call reports it more clearly. */
 		const bool ends = result == TROUPE_BAD_REQUEST || result == TROUPE_NOT_FOUND ||
 				  result == TROUPE_FORBIDDEN;
-		code = ends ? TR_DONE : tr_client_report(options, client, &call, &answer);
+		code = ends ? TR_DONE : tr_client_report(options, &answer);
 		troupe__sweeps__freed__free_unpacked(page, NULL);
 		page = result != TROUPE_OK
 			       ? NULL

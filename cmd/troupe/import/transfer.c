@@ -427,14 +427,11 @@ enum tr_exit tr_transfer_flush(struct tr_transfer *transfer)
 			may_batch = false;
 			continue;
 		}
-		const struct troupe_call call =
-			transfer_call(transfer, &transfer->pieces[transfer->failed]);
 		const struct troupe_answer answer = {
 			.code = transfer->code, .error = transfer->error};
 		tr_diagnostics_clear_progress(transfer->is.report);
 		return answer.code == TROUPE_OK ? tr_client_malformed()
-						: tr_client_report(transfer->is.options,
-							  transfer->is.client, &call, &answer);
+						: tr_client_report(transfer->is.options, &answer);
 	}
 	if (transfer->piece_count > 0) {
 		transfer->last = transfer->pieces[transfer->piece_count - 1];

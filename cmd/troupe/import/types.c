@@ -132,7 +132,7 @@ static enum tr_exit types_probe(const struct tr_types *types, const char *type)
 		code = TR_FAIL(TR_UNAVAILABLE,
 			"the cluster cannot import; its nodes need Troupe 0.14.0 or later");
 	} else if (answer.seq == 0) {
-		code = tr_client_report(options, types->client, &call, &answer);
+		code = tr_client_report(options, &answer);
 	}
 	troupe_answer_free(&answer);
 	return code;
@@ -150,7 +150,7 @@ static enum tr_exit types_fetch(struct tr_types *types, struct import_type *know
 		code = code == TR_DONE ? types_fetch_place(types, known) : code;
 		code = code == TR_DONE ? types_declare(types, known, tr_payload(&answer)) : code;
 	} else if (answer.code != TROUPE_NOT_FOUND) {
-		code = tr_client_report(types->options, types->client, &call, &answer);
+		code = tr_client_report(types->options, &answer);
 	}
 	troupe_answer_free(&answer);
 	return code;

@@ -70,7 +70,7 @@ static enum tr_exit delete_send(
 	const int result = troupe_client_call(client, &call, &answer);
 	const enum tr_exit code = result == TROUPE_NOT_FOUND && answer.seq > 0
 					  ? TR_DONE
-					  : tr_client_report(options, client, &call, &answer);
+					  : tr_client_report(options, &answer);
 	if (code == TR_DONE) {
 		delete_print(options, answer.seq - 1);
 		tr_projections_name_unforgetting(options, entity->type);

@@ -126,8 +126,7 @@ static enum tr_exit receipts_read(
 		struct pr_page page = {0};
 		struct pr_event event;
 		const int result = troupe_client_call(client, &call, &answer);
-		code = receipts_are_off(result) ? TR_DONE
-						: tr_client_report(options, client, &call, &answer);
+		code = receipts_are_off(result) ? TR_DONE : tr_client_report(options, &answer);
 		struct rt_bytes rest = tr_payload(&answer);
 		more = result == TROUPE_OK && pr_page_read(rest, &page);
 		while (more && pr_page_next(&rest, &event) == 1) {

@@ -59,8 +59,7 @@ enum tr_exit tr_sweep_call(const struct tr_options *options, struct troupe_clien
 	if (troupe_client_call(client, &sent, &answer) == TROUPE_NOT_FOUND) {
 		tr_terminal_error("the node is older than 0.12.0, and cannot remove data");
 	} else {
-		code = tr_client_report(
-			options, client, &(struct troupe_call){.kind = sent.kind}, &answer);
+		code = tr_client_report(options, &answer);
 	}
 	*out = code == TR_DONE ? pr_validate_unpack_large(call->response, NULL, tr_payload(&answer))
 			       : NULL;

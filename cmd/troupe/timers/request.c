@@ -60,8 +60,7 @@ enum tr_exit tr_timer_rpc_call(struct tr_timer_rpc *rpc, enum troupe_kind kind, 
 	(void)troupe_client_call(rpc->client, &call, &answer);
 	/* The call's type is left out of the error report, so that no similar type name is
 	 * suggested. */
-	enum tr_exit code = tr_client_report(
-		rpc->options, rpc->client, &(struct troupe_call){.kind = kind}, &answer);
+	enum tr_exit code = tr_client_report(rpc->options, &answer);
 	if (code == TR_DONE) {
 		*out = pr_validate_unpack_large(
 			&troupe__timers__listing__descriptor, NULL, tr_payload(&answer));

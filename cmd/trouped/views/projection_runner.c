@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "actors/catalog/catalog.h"
+#include "actors/catalog/unknown_names.h"
 #include "actors/consumer/projection/projections.h"
 #include "cmd/trouped/views/blocking_call_pool.h"
 #include "persistence/repair/scrub.h"
@@ -112,7 +113,7 @@ static void views_describe(struct td_views *views, struct ac_call *call, bool la
 		!late && ac_catalog_fetch(views->options.registry, views->options.client.remote);
 	ac_registry_describe(views->options.registry, call);
 	if (call->out.code == TROUPE__CODE__CODE_NOT_FOUND) {
-		ac_call_no_type(call, sure);
+		ac_unknown_type_fail(views->options.registry, call, sure);
 	}
 }
 
