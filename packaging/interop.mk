@@ -54,7 +54,7 @@ PREVIOUS := fea6bdd0
 interop-previous: $(INTEROP)/$(PREVIOUS).ok
 $(INTEROP)/$(PREVIOUS).ok:
 	$(Q)mkdir -p $(basename $@) && git archive $(PREVIOUS) | tar -x -C $(basename $@)
-	$(Q)$(MAKE) --no-print-directory -C $(basename $@) V=release trouped && touch $@
+	$(Q)$(MAKE) --no-print-directory -C $(basename $@) -j$$(nproc) LINES_ONLY=yes trouped && touch $@
 interop-upgrade: interop-previous
 	$(Q)$(MAKE) --no-print-directory V=release tools
 	$(Q)$(PYTHON) tests/interop/rolling_upgrade.py $(INTEROP)/$(PREVIOUS)
