@@ -182,11 +182,11 @@ class Alone(unittest.TestCase):
 
     def test_a_process_manager_stops_in_react(self) -> None:
         self.event_stops("react", "react of manager for faulty/bad, event 1 Done, command id one")
-        until(self, lambda: "troupe process skip manager" in self.node.log())
+        until(self, lambda: "troupe process runs manager" in self.node.log())
 
     def test_a_process_manager_stops_in_outcome(self) -> None:
         self.event_stops("outcome", "outcome of manager for faulty/boss, event 1 Done, command id one", "boss")
-        until(self, lambda: "troupe process skip manager" in self.node.log())
+        until(self, lambda: "troupe process runs manager" in self.node.log())
 
     def test_a_projection_parks_the_event(self) -> None:
         self.event_stops("project", "project of sight for faulty/bad, event 1 Done, command id one")
