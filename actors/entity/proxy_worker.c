@@ -269,7 +269,7 @@ static void proxy_without_worker(struct ac_proxy *proxy, const struct search *se
 		snprintf(why, sizeof(why), "the type %s was dropped", name);
 		ac_proxy_fail_all(proxy, TROUPE__CODE__CODE_NOT_FOUND, why);
 	} else if (!ac_proxy_reads(type, call, NULL, &fit) && fit.writer == NULL) {
-		proxy_without_reader(proxy, &(struct search){0}, name);
+		proxy_without_reader(proxy, &(struct search){.reader = type}, name);
 	} else {
 		snprintf(why, sizeof(why), "no worker serves %s%s%s", name,
 			search->unread != NULL ? " that reads " : "",
