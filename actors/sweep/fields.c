@@ -77,7 +77,8 @@ static struct rt_bytes fields_take_json(struct rt_bytes *inside)
 
 static struct rt_bytes fields_inside(struct rt_bytes json)
 {
-	return rt_bytes_of(json.data + 1, json.size >= 2 ? json.size - 2 : 0);
+	return json.size >= 2 ? rt_bytes_of(json.data + 1, json.size - 2)
+			      : rt_bytes_of(json.data, 0);
 }
 
 static void fields_unquote(struct rt_bytes string, struct pr_buffer *out)
