@@ -215,19 +215,16 @@ static void replay_differ(struct ac_run *run, struct ac_op *now, struct ac_op *b
 	/* The alert cuts this text at ". Deploy the earlier code", and the console at " If the run
 	 * stays halted". */
 	ac_run_halt(run, true,
-		"this run differs from an earlier one: it now asks for %s, but earlier it asked "
-		"for %s. "
-		"The earlier operation may have taken effect, and the new one %s. %s. If the run "
-		"stays "
-		"halted, either %s with troupe process continue %s, or drop its remaining work "
-		"with "
-		"troupe process skip %s",
+		"this run differs from an earlier one: it now asks for %s, but earlier it "
+		"asked for %s. The earlier operation may have taken effect, and the new one %s. "
+		"%s. If the run stays halted, either %s with troupe process continue %s, or "
+		"drop its remaining work with troupe process skip %s",
 		added, missing, is_done ? "is done" : "has not started",
 		has_raced ? "Move the function's own timers, I/O, random values and reads of the "
 			    "clock into sleeps and steps"
 			  : "Deploy the earlier code if the code has changed. If the function uses "
-			    "random "
-			    "values or the clock, get them in a step, which records its result",
+			    "random values or the clock, get them in a step, which records its "
+			    "result",
 		is_done ? "accept both operations" : "start the new operation too",
 		ac_run_label(run, label), label);
 }

@@ -245,13 +245,11 @@ static void worker_rules_say_stopped(
 		/* Cut off the error's own advice, which is meant for the worker's log. */
 		const char *advice = strstr(w->error.text, ". Deploy the earlier code");
 		td_alert_list_add(out, w->kind,
-			"%s has stopped%s (%.*s)%s; if the code has changed, start the release "
-			"that "
-			"began handling this event; if it uses random values or the clock, record "
-			"them in a "
-			"step; if the run stays halted, drop its remaining work with troupe "
-			"process skip, or start "
-			"the new operations too: troupe process continue %s %s",
+			"%s has stopped%s (%.*s)%s; if the code has changed, start the "
+			"release that began handling this event; if it uses random values or "
+			"the clock, record them in a step; if the run stays halted, drop its "
+			"remaining work with troupe process skip, or start the new operations "
+			"too: troupe process continue %s %s",
 			w->who, w->at,
 			advice != NULL ? (int)(advice - w->error.text) : (int)strlen(w->error.text),
 			w->error.text, w->runs, w->name.text, place);
