@@ -135,7 +135,7 @@ ALL_CFLAGS  = $(STD) $(WARN) $(DEBUGGER) $(PIC) $(CFLAGS_$(V)) $(CFLAGS)
 ALL_LDFLAGS = $(CFLAGS_$(V)) $(LDFLAGS_$(V)) $(LDFLAGS)
 # Under a sanitizer, most code takes longer to optimize than to run. Only what the fuzzers reach guides them.
 # The asan build gives the warnings that the tsan build would.
-HOT     := runtime/% proto/% persistence/% cmd/examples/flight/% sharding/raft/% sharding/cluster/allocate \
+HOT     := runtime/% proto/% persistence/% sdk/c/queue/% cmd/examples/flight/% sharding/raft/% sharding/cluster/allocate \
            sharding/cluster/copysets tests/support/% tests/clustersim/%
 UNFUZZED := tests/unit/% tests/support/% tests/clustersim/% runtime/sched/% cmd/troupe/% sdk/c/testkit/% \
            $(foreach d,cluster node services recover repair region feed find,sharding/$(d)/%)

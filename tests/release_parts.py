@@ -92,9 +92,11 @@ PARTS = {
         "conformance-all": "make conformance CONFORMANCE='--seed $SEED'",
         "conformance-java": "make conformance-java CONFORMANCE='--sample 10 --seed $SEED'"}),
     "kafka": Part(REAL_NODES + NO_JAVA, f"{MAKE} interop-kafka-tools", jobs=4, checks={
-        "kafka-three-brokers": f"{KAFKA} {INTEROP}/kafka_faults.py ManyOutlets -k three_brokers",
-        "kafka-broker-and-node": f"{KAFKA} {INTEROP}/kafka_faults.py ManyOutlets -k with_the_only_broker",
-        "kafka-one-broker": f"{KAFKA} {INTEROP}/kafka_faults.py ManyOutlets -k only_broker_crashes",
+        "kafka-three-brokers": f"{KAFKA} {INTEROP}/kafka_faults.py "
+                               "ManyOutlets.test_the_node_crashes_with_one_of_three_brokers",
+        "kafka-broker-and-node": f"{KAFKA} {INTEROP}/kafka_faults.py "
+                                 "ManyOutlets.test_the_node_crashes_with_the_only_broker",
+        "kafka-one-broker": f"{KAFKA} {INTEROP}/kafka_faults.py ManyOutlets.test_the_only_broker_crashes",
         "kafka-outlets": f"{KAFKA} {INTEROP}/kafka_outlets.py",
         "kafka-timeouts": f"{KAFKA} {INTEROP}/kafka_faults.py Timeouts Markers",
         "kafka-faults": f"{KAFKA} {INTEROP}/kafka_faults.py Faults Outage Checker",
@@ -121,7 +123,7 @@ PARTS = {
         "express": f"{INTEROP}/express.py",
         "sp": "make interop-sp"}),
     **{f"long-{part}": Part(EVERYTHING, f"{MAKE} tools typescript", {
-        f"long-{part}": f"python3 tests/run.py --tier long --part {part}/2"}) for part in (1, 2)},
+        f"long-{part}": f"python3 tests/run.py --tier long --variant asan --part {part}/2"}) for part in (1, 2)},
     "downloads": Part(EVERYTHING, f"{MAKE} dist", {"downloads": f"{MAKE} test-dist"}),
     "packages": Part(EVERYTHING, f"{MAKE} all libraries", {"packages": f"{MAKE} test-packages"}),
     "first-run": Part(EVERYTHING, "sh packaging/deps.sh packages", clones=True, checks={

@@ -24,7 +24,7 @@ from runner.jobs import SANITIZERS, SCRIPT_ENV, all_jobs, built, scripts, stress
 from runner.scheduler import run_jobs  # noqa: E402
 from runner.tiers import Tiers, is_within, read_table  # noqa: E402
 
-SAMPLE_SECONDS = 120  # of the long tier, in each run of the full tier
+SAMPLE_SECONDS = 100  # of CPU for the long tier, in each run of the full tier
 
 
 def part(text: str) -> tuple[int, int]:

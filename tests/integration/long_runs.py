@@ -120,10 +120,12 @@ class Parts(unittest.TestCase):
                 for script in re.findall(r"tests/\S+\.py", recipe):
                     self.assertIn(script, COMMANDS)
 
-    def test_they_leave_out_no_class_of_a_script_that_they_split(self) -> None:
+    def test_they_leave_out_no_case_of_a_script_that_they_split(self) -> None:
         for script in "tests/interop/kafka_faults.py", "tests/chaos/sweeps.py":
-            self.assertCountEqual(" ".join(re.findall(script + " (.*)", COMMANDS)).split(),
-                                  re.findall(r"(?m)^class (\w+)", Path(ROOT, script).read_text()))
+            named = " ".join(re.findall(script + " (.*)", COMMANDS)).split()
+            for name, body in re.findall(r"(?ms)^class (\w+)(.*?)(?=^class |\Z)", Path(ROOT, script).read_text()):
+                for case in re.findall(r"def (test_\w+)", body):
+                    self.assertEqual(named.count(name) + named.count(f"{name}.{case}"), 1, case)
 
     def test_they_name_targets_and_scripts_that_exist(self) -> None:
         rules = subprocess.run(["make", "-C", ROOT, "-pn", "help"], text=True, capture_output=True).stdout

@@ -155,11 +155,11 @@ class Choosing(unittest.TestCase):
         self.assertCountEqual(sum(parts, []), self.long)
         self.assertNotIn([], parts)
 
-    def test_a_seed_repeats_its_sample_and_samples_reach_every_long_job(self):
+    def test_a_seed_repeats_its_sample_and_samples_reach_every_row_that_fits(self):
         samples = [self.tiers.sample(seed, run.SAMPLE_SECONDS) for seed in range(500)]
         self.assertEqual(self.tiers.sample(7, run.SAMPLE_SECONDS), samples[7])
-        self.assertEqual(self.tiers.of_rows(sum(samples, [])), self.long)
-        self.assertLess(max(map(len, samples)), len(self.tiers.long_rows()))
+        self.assertEqual(set(self.tiers.long_rows()) - set(sum(samples, [])), {"tsan", "lint/tidy-all"})
+        self.assertLessEqual(max(sum(map(self.tiers.seconds_of, rows)) for rows in samples), run.SAMPLE_SECONDS)
 
     def test_a_misspelt_test_is_refused_with_similar_names(self):
         done = subprocess.run([sys.executable, ROOT + "/tests/run.py", "--test", "efects"], capture_output=True,

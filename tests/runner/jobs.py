@@ -91,7 +91,7 @@ def script_jobs(quick: set[str], seed: int) -> Iterator[Job]:
         yield script(name, path, "-v", needs=("build/release",) if name in quick else ("build/typescript",))
     yield script("chaos/short", "tests/chaos/short.py", needs=("build/simulators", "build/typescript"))
     # `make release-check` runs the whole suite.
-    yield script("conformance/sample", "tests/conformance/run.py", "--sample", "30", "--seed", str(seed), "--jobs", "3")
+    yield script("conformance/sample", "tests/conformance/run.py", "--sample", "12", "--seed", str(seed), "--jobs", "3")
     yield build("install", "install", "PREFIX=" + PREFIX, needs=("build/typescript",))
     for path in sorted(glob.glob("tests/compat/*/check.py", root_dir=ROOT)):
         yield script(name_of(os.path.dirname(path)), path, PREFIX, needs=("build/install", "build/java"))

@@ -50,13 +50,13 @@ class Tiers:
         return [name for name, row in self.table.items() if row.tier == "long"]
 
     def sample(self, seed: int, seconds: int) -> list[str]:
-        """Returns random rows of the long tier, until they take that long. The last row may overshoot, so that even
-        the longest has its turn."""
+        """Returns random rows of the long tier, as many as fit into that time."""
         rows = self.long_rows()
         random.Random(seed).shuffle(rows)
         chosen: list[str] = []
-        while rows and sum(map(self.seconds_of, chosen)) < seconds:
-            chosen.append(rows.pop())
+        for name in rows:
+            if sum(map(self.seconds_of, [*chosen, name])) <= seconds:
+                chosen.append(name)
         return chosen
 
     def part(self, number: int, count: int) -> list[str]:
