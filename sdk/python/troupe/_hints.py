@@ -1,5 +1,6 @@
 """Resolves type hints to objects. A hint may be a string, and may name what is defined later or imported lazily."""
 import annotationlib
+import builtins
 import inspect
 import sys
 import types
@@ -43,7 +44,7 @@ def _unshadowed(owner: Any) -> dict[str, Any] | None:
         return None
     code, fields = annotate.__code__, members.get("__dataclass_fields__", ())
     hidden = {name for name in code.co_names if (name in members or name in fields) and not _is_type(members.get(name))
-              and _is_type(annotate.__globals__.get(name, annotate.__builtins__.get(name)))}
+              and _is_type(annotate.__globals__.get(name, getattr(builtins, name, None)))}
     if not hidden:
         return None
     cells = list(annotate.__closure__ or ())
