@@ -1,1 +1,1 @@
-"""The parts of tests/run.py: processes.py runs programs, driver.py counts their cases, stages.py lists the work."""
+"""The parts of tests/run.py: jobs, their tiers, their scheduler, their processes, and the counting of cases."""

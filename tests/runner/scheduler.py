@@ -1,7 +1,8 @@
 """Runs jobs side by side, each as soon as what it needs has passed.
 
-There are three queues. Builds run one at a time on all cores, so no two makes write the same file. Tests wait for
-servers and disks most of the time, so several run on each core. Jobs that only compute take the CPU time that is left.
+There are four queues. Builds run one at a time on all cores, so no two makes write the same file. Tests wait for
+servers and disks most of the time, so several run on each core. Unit tests wait little, and more of them at once would
+only bring them nearer to their timeouts. Jobs that only compute take the CPU time that is left.
 """
 
 import collections
@@ -20,7 +21,9 @@ YIELD_CPU = ["nice", "-n", "19", "sh", "-c", '(echo 19 > /proc/self/autogroup) 2
 
 
 def queue_of(job: Job) -> str:
-    return "builds" if job.is_build else "background" if job.only_computes else "tests"
+    if job.is_build:
+        return "builds"
+    return "background" if job.only_computes else "units" if "unit/" in job.name else "tests"
 
 
 def run_job(job: Job, timeout: float) -> tuple[Cases, str]:
@@ -44,7 +47,7 @@ def run_job(job: Job, timeout: float) -> tuple[Cases, str]:
 
 def run_jobs(jobs: list[Job], result: Result, cores: int, timeout: float = TIMEOUT_SECONDS) -> None:
     """Starts the jobs in their order, as far as their needs allow. A job whose need has failed counts as failed."""
-    free = collections.Counter(builds=1, tests=TESTS_PER_CORE * cores, background=cores)
+    free = collections.Counter(builds=1, tests=TESTS_PER_CORE * cores, units=cores + 1, background=cores)
     waiting = list(jobs)
     running: dict[concurrent.futures.Future[tuple[Cases, str]], Job] = {}
     passed: set[str] = set()

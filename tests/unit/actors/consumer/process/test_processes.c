@@ -177,13 +177,19 @@ static uint32_t count_in_order(struct t_node *t, const char *path)
 	return count;
 }
 
+/* Waits as long as copies keep arriving, however slow the machine is. */
 static void wait_for_copies(struct t_node *t, const char *prefix, uint32_t wanted)
 {
-	uint64_t until = uv_hrtime() + WAIT_NS;
 	for (uint32_t k = 0; k < ACCOUNTS; k++) {
 		char path[32];
 		snprintf(path, sizeof(path), "account/%s-p%u", prefix, k);
-		while (count_in_order(t, path) < wanted && uv_hrtime() < until) {
+		uint64_t until = uv_hrtime() + WAIT_NS;
+		for (uint32_t seen = 0; seen < wanted && uv_hrtime() < until;) {
+			const uint32_t count = count_in_order(t, path);
+			if (count > seen) {
+				until = uv_hrtime() + WAIT_NS;
+			}
+			seen = count;
 		}
 		assert_int_equal(count_in_order(t, path), wanted);
 	}
