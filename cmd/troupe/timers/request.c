@@ -58,8 +58,6 @@ enum tr_exit tr_timer_rpc_call(struct tr_timer_rpc *rpc, enum troupe_kind kind, 
 		.expected = -1};
 	struct troupe_answer answer;
 	(void)troupe_client_call(rpc->client, &call, &answer);
-	/* The call's type is left out of the error report, so that no similar type name is
-	 * suggested. */
 	enum tr_exit code = tr_client_report(rpc->options, &answer);
 	if (code == TR_DONE) {
 		*out = pr_validate_unpack_large(
