@@ -298,7 +298,7 @@ prefixes: $(ARCHIVES)
 # SINCE=COMMIT limits syntax and tidy to the C files that differ from that commit, or that include a header
 # that does, and fmt-check to the files that differ. They check all files if their settings differ, or if the clone does
 # not have the commit. CI passes SINCE=$(LINTED), a commit at which `make lint` passed on all files.
-LINTED  := b7e5d390
+LINTED  := eebea8c2
 changed  = $(shell git diff --name-only $(SINCE) -- 2>/dev/null || echo .clang-tidy .clang-format; \
            git ls-files -o --exclude-standard)
 to_format = $(if $(filter %.clang-format,$(1)),%,$(1))

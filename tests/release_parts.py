@@ -123,7 +123,8 @@ PARTS = {
         "express": f"{INTEROP}/express.py",
         "sp": "make interop-sp"}),
     **{f"long-{part}": Part(EVERYTHING, f"{MAKE} tools typescript", {
-        f"long-{part}": f"python3 tests/run.py --tier long --variant asan --part {part}/2"}) for part in (1, 2)},
+        f"long-{part}": f"python3 tests/run.py --tier long --variant asan --part {part}/3"})
+       for part in (1, 2, 3)},
     "downloads": Part(EVERYTHING, f"{MAKE} dist", {"downloads": f"{MAKE} test-dist"}),
     "packages": Part(EVERYTHING, f"{MAKE} all libraries", {"packages": f"{MAKE} test-packages"}),
     "first-run": Part(EVERYTHING, "sh packaging/deps.sh packages", clones=True, checks={

@@ -115,7 +115,7 @@ def main() -> int:
     if args.test is not None:
         return run_one(args)
     table = read_table()
-    tiers = Tiers(all_jobs(args.variant, args.seed, {name for name in table if table[name].tier == "quick"}), table)
+    tiers = Tiers(all_jobs(args.variant, args.seed, {name: row.tier for name, row in table.items()}), table)
     if args.list:
         print("\n".join(f"{tiers.tier_of(name):6} {name}" for name, job in tiers.jobs.items() if not job.is_build))
         return 0

@@ -17,7 +17,7 @@ sys.path.insert(0, os.path.join(ROOT, "tests"))
 
 import run  # noqa: E402
 from runner import cases, processes  # noqa: E402
-from runner.jobs import Job, all_jobs  # noqa: E402
+from runner.jobs import Job, all_jobs, units  # noqa: E402
 from runner.scheduler import run_jobs  # noqa: E402
 from runner.tiers import Tiers, read_table  # noqa: E402
 
@@ -139,7 +139,8 @@ class Leftovers(unittest.TestCase):
 
 class Choosing(unittest.TestCase):
     def setUp(self):
-        self.tiers = Tiers(all_jobs("release", 1, set()), read_table())
+        table = read_table()
+        self.tiers = Tiers(all_jobs("asan", 1, {name: row.tier for name, row in table.items()}), table)
         self.long = self.tiers.of_tier("long")
 
     def test_every_row_of_the_table_names_a_job(self):
@@ -149,6 +150,11 @@ class Choosing(unittest.TestCase):
         ran = [name for tier in ("quick", "full", "long") for name in self.tiers.of_tier(tier)]
         self.assertCountEqual(ran, [name for name, job in self.tiers.jobs.items() if not job.is_build])
         self.assertCountEqual([job.name for job in self.tiers.plan(ran)], self.tiers.jobs)
+
+    def test_each_unit_test_runs_once_under_the_address_sanitizer(self):
+        programs = [job.command[0] for job in self.tiers.jobs.values()]
+        self.assertCountEqual([path for path in programs if path.startswith("build/asan/tests/unit/")],
+                              ["build/asan/" + path for path in units()])
 
     def test_the_parts_make_up_the_long_tier(self):
         parts = [self.tiers.of_rows(self.tiers.part(number, 3)) for number in (1, 2, 3)]

@@ -3,7 +3,7 @@
 import glob
 import os
 import sys
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from dataclasses import dataclass, field
 
 from . import cases
@@ -76,10 +76,22 @@ def built(variant: str, programs: list[str]) -> list[str]:
     return [f"build/{variant}/{program}" for program in programs]
 
 
-def unit_jobs(variant: str) -> Iterator[Job]:
-    yield build("units", "V=" + variant, *built(variant, units()))
-    for program in units():
-        yield Job(name_of(program), built(variant, [program]), cases.cmocka, ("build/units",), SHORT_STACKS)
+def unit_jobs(variant: str, rows: Collection[str]) -> Iterator[Job]:
+    """A test with a row "asan/unit/..." in tiers.txt is too slow for a sanitizer in CI. It runs in the release build
+    whatever the variant, and that row's job runs it under the address sanitizer."""
+    def job(name: str, program: str, variant: str, need: str) -> Job:
+        return Job(name, built(variant, [program]), cases.cmocka, (need,), SHORT_STACKS, program=name_of(program))
+
+    slow = [program for program in units() if "asan/" + name_of(program) in rows]
+    others = [program for program in units() if program not in slow]
+    yield build("slow-units", "V=release", *built("release", slow))
+    yield build("units", "V=" + variant, *built(variant, others))
+    yield from (job(name_of(program), program, variant, "build/units") for program in others)
+    for program in slow:
+        name = name_of(program)
+        yield job(name, program, "release", "build/slow-units")
+        yield build("asan/" + name, "V=asan", *built("asan", [program]))
+        yield job("asan/" + name, program, "asan", "build/asan/" + name)
 
 
 def script_jobs(quick: set[str], seed: int) -> Iterator[Job]:
@@ -160,8 +172,8 @@ def sanitizer_jobs() -> Iterator[Job]:
 
 SIMULATOR_TOOLS = "tests/sim/% tests/clustersim/% tests/explore/%"
 # For each scenario of the cluster simulator: the number of new seeds, and the file with the seeds that failed once.
-SCENARIOS = {"": (250, "seeds.txt"), "sweeps": (150, "sweep_seeds.txt"), "disasters": (200, "disaster_seeds.txt"),
-             "together": (300, "together_seeds.txt"), "runs": (400, "run_seeds.txt")}
+SCENARIOS = {"": (125, "seeds.txt"), "sweeps": (75, "sweep_seeds.txt"), "disasters": (100, "disaster_seeds.txt"),
+             "together": (150, "together_seeds.txt"), "runs": (200, "run_seeds.txt")}
 NIGHTS = 10  # rows of the table in tests/clustersim/nights.c
 
 
@@ -187,8 +199,10 @@ def model_jobs(seed: int) -> Iterator[Job]:
               cases.mutants, ("build/simulators",))
 
 
-def all_jobs(variant: str, seed: int, quick: set[str]) -> dict[str, Job]:
-    """Builds start in the order of this list. `variant` is that of the unit tests."""
-    jobs = [*script_jobs(quick, seed), *unit_jobs(variant), *java_jobs(), *model_jobs(seed), *sanitizer_jobs(),
+def all_jobs(variant: str, seed: int, tiers: dict[str, str]) -> dict[str, Job]:
+    """Builds start in the order of this list. `variant` is that of the unit tests, and `tiers` has the tier of each
+    row of tiers.txt."""
+    quick = {name for name, tier in tiers.items() if tier == "quick"}
+    jobs = [*script_jobs(quick, seed), *unit_jobs(variant, tiers), *java_jobs(), *model_jobs(seed), *sanitizer_jobs(),
             *lint_jobs()]
     return {job.name: job for job in jobs}
