@@ -77,8 +77,8 @@ def built(variant: str, programs: list[str]) -> list[str]:
 
 
 def unit_jobs(variant: str, rows: Collection[str]) -> Iterator[Job]:
-    """A test with a row "asan/unit/..." in tiers.txt is too slow for a sanitizer in CI. It runs in the release build
-    whatever the variant, and that row's job runs it under the address sanitizer."""
+    """A test with a row "asan/unit/..." in tiers.txt is slow. Whatever the variant, it has one job for the
+    release build and one for the address sanitizer."""
     def job(name: str, program: str, variant: str, need: str) -> Job:
         return Job(name, built(variant, [program]), cases.cmocka, (need,), SHORT_STACKS, program=name_of(program))
 
@@ -89,7 +89,7 @@ def unit_jobs(variant: str, rows: Collection[str]) -> Iterator[Job]:
     yield from (job(name_of(program), program, variant, "build/units") for program in others)
     for program in slow:
         name = name_of(program)
-        yield job(name, program, "release", "build/slow-units")
+        yield job("release/" + name, program, "release", "build/slow-units")
         yield build("asan/" + name, "V=asan", *built("asan", [program]))
         yield job("asan/" + name, program, "asan", "build/asan/" + name)
 
