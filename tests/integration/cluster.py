@@ -374,16 +374,29 @@ class Losses(ClusterTest):
 
     def test_entities_in_use_move_with_their_shard(self):
         """The next leader gets their states instead of reading their events."""
-        nodes = self.start(3)
-        load = Running([troupe(), "bench", "--url", self.url, "--entities", "120", "--callers", "16", "--seconds", "8"],
-                       dict(os.environ))
+        first, *others = self.start(3)
+        load = Running([troupe(), "bench", "--url", self.url, "--entities", "120", "--callers", "16",
+                        "--seconds", "3600", "--timeout", str(PATIENCE)], dict(os.environ))
         self.addCleanup(load.close)
-        self.wait_for(lambda commands: commands > 1000, lambda: self.total("commands", nodes[:1]))
-        self.assertEqual(nodes[0].terminate(), DONE)
-        # A third of them; the rest of the cluster has a handful of its own.
-        taken = self.wait_for(lambda taken: taken > 20, lambda: self.total("takenOver", nodes[1:]))
-        self.assertGreater(taken, 20)
-        self.assertEqual(load.process.wait(PATIENCE), DONE)
+
+        def serve(nodes):
+            enough = self.total("commands", nodes) + 2000
+            self.wait_for(lambda commands: commands > enough or load.ended, lambda: self.total("commands", nodes))
+            self.assertFalse(load.ended, load.text)  # It ends at the first call that fails.
+
+        def states_taken_at_a_stop():
+            if not first.running():
+                first.start()
+                self.wait_even(3)
+            serve([first])
+            before = self.total("takenOver", others)
+            self.assertEqual(first.terminate(), DONE, self.logs())
+            serve(others)
+            return self.total("takenOver", others) - before
+
+        # The first node leads a third of the entities. If the machine stalls for an election timeout, its shards
+        # move by elections, which hand over no states; the node then gets them back, and stops again.
+        self.assertGreater(self.wait_for(lambda taken: taken > 20, states_taken_at_a_stop), 20, self.logs())
 
     def total(self, counter, nodes):
         return sum(w[counter] for n in nodes for w in self.call("status", url=n.url).answer["workers"])
